@@ -7,6 +7,7 @@ use super::running::DeploymentArgs;
 use raftq_common::Error;
 use raftq_common::text::shown;
 use raftq_control::status;
+use raftq_core::rules::{Inputs, Source};
 use raftq_discover::names::Names;
 use raftq_discover::survey::{self, Seen};
 use raftq_harness::adapter::Adapter;
@@ -25,6 +26,9 @@ use std::time::Duration;
 const RULES: &str = include_str!("new/rules.yaml");
 const NO_LEADER: &str = "
 # raftq cannot read the messages of these nodes. For `leader`, it has to ask them: --adapter NAME.
+groups:
+  victim: random
+
 rules:
 ";
 const UNLESS_TLS: &str =
@@ -243,10 +247,21 @@ fn with_cluster(cluster: &str, is_asked: bool) -> String {
         return text;
     }
     // raftq cannot read its messages, and does not know which node leads.
-    text.replace("[leader, rest]", "[random, rest]")
-        .replace("the leader off", "a node off")
+    let first = first_node(cluster);
+    let victim = first.as_ref().map_or("random".into(), |it| serde_json::json!(it).to_string());
+    let name = serde_json::json!(format!("cut {} off", first.as_deref().unwrap_or("a node")));
+    text.replace("[leader, rest]", "[victim, rest]")
+        .replace("name: cut the leader off", &format!("name: {name}"))
         .replace("a follower, node: random 1 of followers", "a node, node: random")
-        .replace("\nrules:\n", NO_LEADER)
+        .replace("\nrules:\n", &NO_LEADER.replace("random", &victim))
+}
+
+/// The name of the first node in a `cluster` section.
+fn first_node(cluster: &str) -> Option<String> {
+    let (cluster, none) =
+        (Some(Source::new("new", cluster)), Inputs::without_rules(None, &[]).ok()?);
+    let table = Inputs { cluster, locator: Some(Names::new(false)), ..none }.compile().ok()?.table;
+    Some(table.nodes.first()?.name.clone())
 }
 
 /// The scenario for a cluster that runs on this host, or else for `embedded`.
@@ -304,7 +319,6 @@ fn with_adapter(name: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use raftq_core::rules::{Inputs, Source};
     use raftq_scenario::{Replacements, Scenario};
     use std::path::Path;
 

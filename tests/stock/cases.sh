@@ -160,6 +160,18 @@ case_units() {
     rules "${UNITS/unit: e3/unit: app}" '{ node: e3, do: kill, for: 1s }'
     run 5 sudo raftq $ALLOW --rules rules.yaml
     has 'is not in app.service'
+
+    rules "$UNITS" '{ node: e3, do: stop, for: 1s }'
+    sudo mkdir -p /run/systemd/system/e3.service.d
+    for setting in Unit:RefuseManualStart=yes Unit:OnFailure=app.service 'Service:ExecStop=echo leave'; do
+        printf '[%s]\n%s\n' "${setting%%:*}" "${setting#*:}" | sudo tee /run/systemd/system/e3.service.d/own.conf
+        sudo systemctl daemon-reload
+        run 5 sudo raftq $ALLOW --rules rules.yaml
+        key=${setting#*:}
+        has "${key%%=*}=" 'disposable'
+    done
+    sudo rm -r /run/systemd/system/e3.service.d
+    sudo systemctl daemon-reload
 }
 
 has_faults() {

@@ -19,7 +19,12 @@ pub fn is_same_process(peer: SocketAddr, other: SocketAddr) -> Option<bool> {
         // Each published port has a helper of its own.
         all.iter().all(|pid| Proxy::of(*pid).is_none()).then_some(all)
     };
-    Some(!owners(peer)?.is_disjoint(&owners(other)?))
+    let own = owners(peer)?;
+    // The node's processes are visible, so one that is not is another program.
+    if other.ip() == peer.ip() && processes_at(other).is_none() {
+        return Some(false);
+    }
+    Some(!own.is_disjoint(&owners(other)?))
 }
 
 /// The nodes at whose peer addresses nothing listens. None if that is so for all, as with UDP.

@@ -5,9 +5,7 @@ use super::{LIMIT, RAFTQ, ROOT, STEP, Scratch, sh, until, wait_for};
 use raftq_kernel::net::netns::NetNs;
 use serde_json::{Value, json};
 use std::fs;
-use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::{TcpListener, TcpStream};
-use std::time::Duration;
 
 const NODES: [&str; 3] = ["node1", "node2", "node3"];
 
@@ -26,16 +24,32 @@ impl Project {
 
     /// With a Compose file that this script of sed has changed.
     fn changed(system: &'static str, script: &str) -> Self {
+        let project = Self::prepare(system, script);
+        project.start();
+        project
+    }
+
+    fn prepare(system: &'static str, script: &str) -> Self {
         let directory = Scratch::new("rqlab").expect("a directory");
         let said = sh(&format!("{RAFTQ} get {system} 2>&1"));
         let binary = said.rsplit(' ').next().expect("its path");
         let env = format!("SYSTEM={system} BINARY=$(readlink -f {binary})");
         let project = Self { system, directory, env };
         project.sh(&format!(
-            "cp {ROOT}/tests/systems/labs/projects/* .; sed '{script}' {system}.yml >compose.yml
-             docker compose --project-name shop up --detach"
+            "cp {ROOT}/tests/systems/labs/projects/* .; sed '{script}' {system}.yml >compose.yml"
         ));
         project
+    }
+
+    fn start(&self) {
+        self.sh("docker compose --project-name shop up --detach");
+    }
+
+    /// Applies the file of `raftq new rules`, with rules of this length.
+    fn new_rules(&self, lasts: &str) -> String {
+        self.raftq("new rules", 0);
+        self.sh(&format!("sed -i 's/at: 5s/at: 3s/; s/25s/0s/; s/10s/{lasts}/' rules.yaml"));
+        self.raftq("--rules rules.yaml", 0)
     }
 
     fn sh(&self, line: &str) -> String {
@@ -111,15 +125,7 @@ fn address(service: &str) -> String {
 
 /// The response to a request in the protocol of NATS, or null if none comes.
 fn nats(subject: &str, body: &str) -> Value {
-    let ask = || {
-        let mut stream = TcpStream::connect((address("node1"), 4222)).ok()?;
-        stream.set_read_timeout(Some(Duration::from_secs(2))).ok()?;
-        let request = format!("PUB {subject} reply {}\r\n{body}\r\n", body.len());
-        write!(stream, "CONNECT {{\"verbose\":false}}\r\nSUB reply 1\r\n{request}").ok()?;
-        let mut lines = BufReader::new(stream).lines().map_while(Result::ok);
-        serde_json::from_str(&lines.find(|line| line.starts_with('{'))?).ok()
-    };
-    ask().unwrap_or_default()
+    crate::running::ask_nats(&address("node1"), subject, body)
 }
 
 #[test]
@@ -237,4 +243,52 @@ fn vault_is_tested_in_kv_version_2_and_no_node_is_left_sealed() {
     project.sh("docker kill shop-node3-1");
     let said = project.raftq("cut", 5);
     assert!(said.contains("may take the majority") && !said.contains(" active"), "{said}");
+}
+
+#[test]
+fn without_an_adapter_each_refusal_names_a_command_that_works() {
+    let project = Project::changed("nats", "s|exec nats|busybox cp /bin/nats /db; exec /db|");
+    until("its start", || {
+        nats("$JS.API.STREAM.NAMES", "")["error"].is_null() && !nats("$JS.API.INFO", "").is_null()
+    });
+    assert!(project.raftq("new scenario", 0).contains("not for this Compose project"));
+    let cut = "cut node1 --compose . --port 4245";
+    for (words, code) in
+        [("cut", 4), ("run scenario.yaml --compose .", 5), ("hunt db --compose .", 4)]
+    {
+        let said = project.raftq(words, code);
+        assert!(said.contains("node1, node2, node3") && said.contains(cut), "{said}");
+    }
+    project.raftq(&format!("{cut} --for 2s"), 0);
+    assert!(project.new_rules("2s").contains("\"cut node1 off\" active"));
+    project.sh("docker kill shop-node3-1");
+    let said = project.raftq(cut, 5);
+    assert!(said.contains("of its 3 voters, shop-node3-1 was not found"), "{said}");
+}
+
+/// A client agent would pass the gossip on, and no server would be removed.
+#[test]
+fn consul_with_tls_has_its_voters_again_after_a_cut_that_removed_one() {
+    let mut project =
+        Project::prepare("consul", "s|-data-dir=/data|-config-file=/project/tls.hcl|; /^  agent/d");
+    project.sh("$BINARY tls ca create; $BINARY tls cert create -server
+                mkdir authorities; cp consul-agent-ca.pem authorities");
+    project.start();
+    let voters = |project: &Project| {
+        let listed = project.http("node1", 8500, "GET operator/raft/configuration", "");
+        listed.to_string().matches(r#""Voter":true"#).count()
+    };
+    until("three voters", || voters(&project) == 3);
+    project.env += " CONSUL_HTTP_ADDR=https://localhost:8943 CONSUL_CAPATH=authorities";
+    assert!(project.new_rules("1s").contains("leads, as the nodes report"));
+
+    let said = project.sh(&format!(
+        "{RAFTQ} cut --for 2m >said 2>&1 &
+         until docker compose --project-name shop logs | grep -q RemoveServer; do
+             kill -0 $!; sleep 0.5
+         done
+         {RAFTQ} rules off cut; wait $! || echo failed; cat said"
+    ));
+    assert!(said.contains("is no longer a voter") && !said.contains("failed"), "{said}");
+    assert_eq!(voters(&project), 3, "{said}");
 }

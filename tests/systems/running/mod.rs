@@ -19,6 +19,8 @@ use raftq_testkit::etcd::{Etcd, QUICK};
 use raftq_testkit::firewall::Rules;
 use serde_json::{Value, json};
 use std::fs;
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::TcpStream;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -44,6 +46,19 @@ fn until<T>(what: &str, ready: impl FnMut() -> Option<T>) -> T {
 fn end(mut raftq: Process) -> (Option<i32>, String) {
     let status = raftq.wait(LIMIT).unwrap_or_else(|e| panic!("{e}\n{}", raftq.stdout()));
     (status.code(), raftq.stdout())
+}
+
+/// The response to a request in the protocol of NATS, or null if none comes.
+pub(crate) fn ask_nats(host: &str, subject: &str, body: &str) -> Value {
+    let ask = || {
+        let mut stream = TcpStream::connect((host, 4222)).ok()?;
+        stream.set_read_timeout(Some(Duration::from_secs(2))).ok()?;
+        let request = format!("PUB {subject} reply {}\r\n{body}\r\n", body.len());
+        write!(stream, "CONNECT {{\"verbose\":false}}\r\nSUB reply 1\r\n{request}").ok()?;
+        let mut lines = BufReader::new(stream).lines().map_while(Result::ok);
+        serde_json::from_str(&lines.find(|line| line.starts_with('{'))?).ok()
+    };
+    ask().unwrap_or_default()
 }
 
 /// A scenario that only delays packets.

@@ -1,14 +1,17 @@
 //! Each system in each state gets `cut`, `run` and `hunt`. Afterwards its data and its voters are
-//! the same, and it takes writes. `make test-steady` runs all systems; otherwise only etcd is used.
+//! the same, and it takes writes. `make test-steady` runs all systems; otherwise only the first.
+
+mod adapters;
+mod expiring;
 
 use super::{CALL, until};
 use raftq_harness::adapter::{Adapter, Admin};
 use raftq_harness::cluster::{Cluster, Options, Topology};
 use raftq_harness::owner::Scratch;
 use raftq_harness::system::{Request, Response};
-use raftq_testkit::experiment::root;
+use raftq_testkit::containers::succeed;
 use raftq_testkit::{RAFTQ, cli};
-use serde_json::json;
+use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::fs;
 use std::process::Command;
@@ -19,11 +22,18 @@ enum State {
     MemberDown,
     Learner,
     NearlyFull,
+    DiskNearlyFull,
+    Expiring,
+    LimitedAccounts,
 }
 
-/// A further step of Vault's start, which creates the user's token.
-const TOKEN: &str = "  - { name: token, run: once, post: /v1/auth/token/create, body: { id: \
-                     the-users-token }, answers: *done }\n  - &vote-sooner";
+/// Shrinks or grows the file system with the nodes' data, which belongs to the test's sandbox.
+fn leave_free(bytes: u64) {
+    assert!(std::env::var_os("RAFTQ_SANDBOX").is_some(), "run `make test-systems`");
+    let space = nix::sys::statvfs::statvfs("/dev/shm").expect("it is mounted");
+    let size = (space.blocks() - space.blocks_free()) * space.fragment_size() + bytes;
+    succeed(Command::new("mount").args([&format!("-oremount,size={size}"), "/dev/shm"]));
+}
 
 struct Case {
     system: &'static str,
@@ -35,32 +45,27 @@ struct Case {
 impl Case {
     fn start(system: &'static str, state: State) -> Self {
         let home = Scratch::new("rquser").expect("a directory");
-        let shipped = fs::read_to_string(root().join(format!("adapters/{system}/adapter.yaml")));
-        let mut text = shipped.expect("an adapter").replace("  - &vote-sooner", TOKEN);
-        text = text.replace("--initial-cluster-state=new", "--strict-reconfig-check=false");
-        if state == State::NearlyFull {
-            text = text.replace("--logger=zap", "--quota-backend-bytes=4000000");
-            text = text.replace("max_file: 256MB", "max_file: 4000000");
-        }
-        let path = home.path().join("own.yaml");
-        fs::write(&path, text).expect("a file");
+        let (path, directory) = (home.path().join("own.yaml"), home.path().join("nodes"));
+        fs::write(&path, adapters::of_user(system, state)).expect("a file");
+        leave_free(2 << 30);
         let adapter = Adapter::load(&path.to_string_lossy()).unwrap_or_else(|e| panic!("{e}"));
         let nodes = if state == State::Learner { 4 } else { 3 };
-        let options =
-            Options { nodes, topology: Topology::Namespaces, directory: home.path().into() };
+        let options = Options { nodes, topology: Topology::Namespaces, directory };
         let cluster = Cluster::start(&adapter, &options).unwrap_or_else(|e| panic!("{e}"));
         let case = Self { system, state, cluster, home };
         case.write("mine", "precious");
         match state {
-            State::Healthy => {}
             State::MemberDown => case.cluster.kill(2).expect("it ends"),
-            State::Learner => {
+            State::Learner if system == "etcd" => {
                 case.cluster.remove(3).expect("it is removed");
                 case.cluster.add_by(Admin::AddLearner, 3).expect("it learns");
             }
             State::NearlyFull => {
                 (0..200).for_each(|n| case.write(&format!("large{n}"), &"x".repeat(9_000)));
             }
+            State::DiskNearlyFull => leave_free(9_000_000),
+            State::Expiring => expiring::create(&case),
+            State::Healthy | State::Learner | State::LimitedAccounts => {}
         }
         case.write("ready", "1");
         case
@@ -98,43 +103,63 @@ impl Case {
         (code, format!("{} {:?}: {words}: {code:?}\n{err}{out}", self.system, self.state))
     }
 
-    fn check(&self) {
-        let size = if self.state == State::NearlyFull { "32KiB" } else { "32B" };
+    fn is_nearly_full(&self) -> bool {
+        matches!(self.state, State::NearlyFull | State::DiskNearlyFull)
+    }
+
+    fn write_scenario(&self, rule: &Value) {
+        let size = if self.is_nearly_full() { "32KiB" } else { "32B" };
         let scenario = json!({
             "cluster": { "adapter": self.system }, "require_steady_state": true, "settle": "200ms",
             "load": { "workload": "register", "clients": 2, "rate": 40, "value_size": size },
-            "rules": [{ "between": ["random 1 followers", "rest"], "do": "drop", "for": "2s" }],
+            "rules": [rule],
         });
         fs::write(self.home.path().join("scenario.yaml"), scenario.to_string()).expect("a file");
-        let voters = self.voters();
+    }
+
+    fn check(&self) {
+        let cut = json!({ "between": ["random 1 followers", "rest"], "do": "drop", "for": "2s" });
+        self.write_scenario(&cut);
+        // A leader of NATS that was cut off may stay behind: finds/nats-catch-up.
+        let moves = if self.system == "nats" { "clock,followers" } else { "clock,off" };
+        let mut voters = self.voters();
         assert_eq!(voters.len(), 3, "{voters:?}");
         for words in [
             "cut --for 2s --adapter SYSTEM",
             "run scenario.yaml",
-            "hunt SYSTEM --for 2s --allow-process-faults --moves off --seed 1",
+            &format!("hunt SYSTEM --for 2s --allow-process-faults --moves {moves} --seed 1"),
         ] {
             let (code, said) = self.raftq(words);
             println!("{said}");
+            let before = std::mem::replace(&mut voters, self.voters());
             let is_right = match (self.state, &words[..3]) {
+                // The autopilot of a new leader does not wait with a promotion.
+                _ if voters != before => {
+                    voters.is_superset(&before)
+                        && code != Some(0)
+                        && said.contains("n4 has become a voter")
+                }
                 (State::MemberDown, _) => code == Some(5) && said.contains("of its 3 voters"),
-                (State::NearlyFull, "run") => code == Some(2) && said.contains("little room left"),
+                (_, "run") if self.is_nearly_full() => {
+                    code == Some(2) && said.contains("little free space")
+                }
                 // Its load is random, and may reach the limit.
-                (State::NearlyFull, "hun") => said.contains("writing at most 0."),
+                (_, "hun") if self.is_nearly_full() => said.contains("writing at most 0."),
                 (_, "hun") => code == Some(0) && said.contains("`clock` needs --disposable"),
                 _ => code == Some(0),
             };
             assert!(is_right && !said.contains("raftq cannot read"), "{said}");
             let mine = self.call(&Request::Read { key: "mine".into() });
             assert_eq!(mine, Response::Value(Some("precious".into())), "{said}");
-            assert_eq!(self.voters(), voters, "{said}");
+            assert!(self.state != State::Expiring || expiring::is_there(self), "{said}");
             self.write("later", "1");
         }
     }
 }
 
 fn check(state: State, systems: &[&'static str]) {
-    let count = if std::env::var_os("RAFTQ_STEADY").is_some() { systems.len() } else { 1 };
-    for system in &systems[..count] {
+    let chosen = std::env::var("RAFTQ_STEADY").unwrap_or(systems[0].into());
+    for system in systems.iter().filter(|it| chosen == "all" || chosen.contains(*it)) {
         Case::start(system, state).check();
     }
 }
@@ -151,12 +176,34 @@ fn a_cluster_with_a_member_down_is_refused() {
     check(State::MemberDown, &ALL);
 }
 
+/// All servers of NATS that have a store vote.
 #[test]
 fn a_cluster_with_a_learner_is_left_as_it_was() {
-    check(State::Learner, &["etcd"]);
+    check(State::Learner, &["etcd", "consul", "vault", "nomad"]);
 }
 
+/// The others have no quota.
 #[test]
 fn a_nearly_full_cluster_still_takes_writes() {
     check(State::NearlyFull, &["etcd", "nats"]);
+}
+
+#[test]
+fn a_cluster_with_a_nearly_full_disk_still_takes_writes() {
+    check(State::DiskNearlyFull, &["consul", "etcd", "nats", "vault", "nomad"]);
+}
+
+#[test]
+fn data_does_not_expire_before_its_time() {
+    check(State::Expiring, &ALL);
+}
+
+#[test]
+fn the_bucket_fits_the_limits_of_an_account() {
+    let case = Case::start("nats", State::LimitedAccounts);
+    case.write_scenario(&json!({ "do": { "delay": "1ms" }, "for": "1s" }));
+    for user in ["consumers", "bytes"] {
+        let (code, said) = case.raftq(&format!("run scenario.yaml --user {user}:made-up"));
+        assert!(code == Some(0) && said.contains("removed its"), "{said}");
+    }
 }

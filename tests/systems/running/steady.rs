@@ -81,3 +81,45 @@ fn no_fault_begins_after_a_warm_up_without_a_success() {
     assert!(history.matches("invoke").count() < 60, "{history}");
     user.assert_unharmed(&said);
 }
+
+#[test]
+fn a_member_that_hangs_after_the_load_is_named_first() {
+    let user = User::new(&[]);
+    let load = json!({ "workload": "register", "clients": 2, "keys": 2, "rate": 20 });
+    let mut scenario = harmless(&load, "3s");
+    scenario["checks"] = json!(["linearizable"]);
+    user.write("scenario.yaml", &scenario);
+    let raftq = user.start_until("run scenario.yaml --attach URL", "\"slow\" active");
+    let hung = (user.etcd.leader() + 1) % 3;
+    user.etcd.cluster.pause(hung).expect("it runs");
+    let (code, said) = end(raftq);
+    let first = format!("\nraftq: the cluster needs its operator: n{} does not respond", hung + 1);
+    assert!(code == Some(2) && said.contains(&first), "{said}");
+}
+
+#[test]
+fn a_timeout_below_the_latency_is_raised() {
+    let user = User::new(&[]);
+    let mut load = light();
+    load["timeout"] = "1ms".into();
+    user.write("scenario.yaml", &harmless(&load, "300ms"));
+    let (_, said) = end(user.start("run scenario.yaml --attach URL"));
+    assert!(
+        said.contains("so clients time out after") && said.contains("\"slow\" active"),
+        "{said}"
+    );
+}
+
+#[test]
+fn a_closed_peer_port_shows_a_degraded_cluster_without_an_adapter() {
+    let user = User::new(&[]);
+    let places = user.etcd.cluster.places().iter();
+    let at = places.map(|it| (it.name.clone(), format!("{}:{}", it.address, it.ports["peer"])));
+    user.write(
+        "cluster.yaml",
+        &json!({ "cluster": { "nodes": at.collect::<serde_json::Value>() } }),
+    );
+    user.etcd.cluster.kill(2).expect("it ends");
+    let (code, said) = end(user.start("cut n1 --cluster cluster.yaml"));
+    assert!(code == Some(5) && said.contains("n3 does not listen for its peers"), "{said}");
+}

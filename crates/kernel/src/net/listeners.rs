@@ -2,7 +2,7 @@
 //! connecting to any.
 
 use super::links;
-use super::netns::{self, NetNs};
+use super::netns::NetNs;
 use super::sock_diag::{Diag, StateFlags};
 use raftq_common::number::to_u8;
 use raftq_core::packet::{Endpoint, Proto};
@@ -33,8 +33,7 @@ pub fn processes_at(at: SocketAddr) -> Option<BTreeSet<u32>> {
     let others = || NetNs::all_of_processes().into_iter().chain(NetNs::all_named());
     let ns = own.or_else(|| others().find(has_address))?;
     let inodes = Sockets::open(&ns).ok()?.listening_at(&[Endpoint::new(at)]).ok()?;
-    let is_inside = |pid: &u32| netns::id_at(&netns::path_of_pid(*pid)) == Some(ns.id());
-    let pids = holders(&inodes, raftq_common::process::all().filter(is_inside));
+    let pids = holders(&inodes, raftq_common::process::all());
     (pids.is_empty() == inodes.is_empty()).then_some(pids)
 }
 

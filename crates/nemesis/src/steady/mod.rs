@@ -202,6 +202,15 @@ impl SteadyState {
         Some(format!("no node lists the members ({})", shown(&why)))
     }
 
+    /// The learners that have got a vote, as from the autopilot of a new leader. No wait undoes it.
+    fn promotions(&self, optional: NodeBits) -> Option<String> {
+        let voters = self.voters()?.nodes & !optional;
+        let all = self.recorded.nodes.iter().enumerate();
+        let new = all.filter(|(i, it)| !it.votes && voters >> i & 1 == 1);
+        let new: Vec<_> = new.map(|(_, it)| format!("{} has become a voter", it.name)).collect();
+        (!new.is_empty()).then(|| shown(&new.join(", and ")).into_owned())
+    }
+
     /// How long the members may take to come back after faults of this length.
     #[must_use]
     pub fn limit(&self, faults: Duration, is_in_hurry: bool) -> Duration {
@@ -219,17 +228,21 @@ impl SteadyState {
         mut gives_up: impl FnMut() -> bool,
     ) -> Option<Gap> {
         let (began, mut deadline, mut say) = (now(), Deadline::after(limit), Some(say));
+        let gap = |what: String| {
+            let cause = format!("the cluster needs its operator: {what}");
+            Gap::new(Missing::Members, cause, (end_s, end_s))
+        };
         loop {
             self.look_at_ports();
-            let losses = self.losses(began, optional)?;
+            let Some(losses) = self.losses(began, optional) else {
+                return self.promotions(optional).map(gap);
+            };
             if gives_up() {
                 deadline = deadline.min(Deadline::after(BRIEFLY));
             }
             if deadline.passed() {
                 let waited = since(began).as_secs();
-                let cause =
-                    format!("the cluster needs its operator: {losses}; raftq waited {waited} s");
-                return Some(Gap::new(Missing::Members, cause, (end_s, end_s)));
+                return Some(gap(format!("{losses}; raftq waited {waited} s")));
             }
             if let Some(say) = say.take_if(|_| since(began) > BRIEFLY) {
                 let limit = limit.as_secs();

@@ -15,7 +15,7 @@ pub const STEPS_MAX: usize = 1_000;
 pub const ENDS: [&str; 2] = ["sender", "receiver"];
 
 /// What separates the name of a step from its round, from the second round on.
-pub(crate) const ROUND: &str = ", round ";
+pub const ROUND: &str = ", round ";
 
 /// The name of a step as it is in the file.
 #[must_use]
