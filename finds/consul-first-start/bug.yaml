@@ -4,6 +4,7 @@
 # was not synced, as POSIX allows.
 
 about: a power failure of all nodes soon after their first start
+find: { violates: [durable, data], failed: 5 of 5 }
 cluster: { adapter: consul, nodes: 3, disk: own }
 load: { workload: set, clients: 2, rate: 20 }
 steps:

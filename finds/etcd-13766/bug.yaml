@@ -9,6 +9,7 @@
 # longer.
 
 about: followers are killed under load; each must keep all that was acknowledged
+find: { violates: [durable, linearizable, set, replicas], failed: 5 of 5 }
 cluster: { adapter: "etcd:v3.5:compares", nodes: 3 }
 load:
   workload: set

@@ -4,6 +4,7 @@
 # power fails just after an answer.
 
 about: the only node loses power just after it has answered a write
+find: { violates: [durable, linearizable, set], failed: 5 of 5 }
 cluster: { adapter: "etcd:v3.5", nodes: 1 }
 load: { workload: set, clients: 2, keys: 1, rate: 50, timeout: 2s }
 phases: [{ name: slow, at: 1s, for: 3s }]

@@ -4,6 +4,7 @@
 # has applied. If it is killed during the defragmentation, it applies these entries a second time.
 
 about: a node is killed while it defragments
+find: { violates: [replicas], says: digest of n3, failed: 4 of 5 }
 cluster: { adapter: "etcd:v3.5", nodes: 3 }
 load: { workload: register, clients: 3, rate: 100, mix: { write: 9, read: 1 } }
 rules:

@@ -4,6 +4,7 @@
 # starts again at an old revision. Here n3 is cut off until it needs one, which takes 5,000 writes.
 
 about: a node gets a snapshot while it is watched
+find: { violates: [watch], says: twice, failed: 5 of 5 }
 cluster: { adapter: "etcd:v3.5:small-log", nodes: 3 }
 load:
   - { workload: watch, clients: 1, rate: 20, timeout: 300ms, watchers: 9, watch_for: 18s, mix: { write: 1 } }

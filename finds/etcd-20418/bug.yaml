@@ -5,6 +5,7 @@
 # one has committed. When all this arrives, the old confirmations count for a new read.
 
 about: a paused leader gets old confirmations of a read
+find: { violates: [linearizable], failed: 5 of 5 }
 cluster: { adapter: "etcd:v3.5.16", nodes: 3 }
 load: { workload: register, clients: 9, keys: 1, rate: 60, sticky: true, timeout: 1s, mix: { read: 3, write: 1 } }
 steps:

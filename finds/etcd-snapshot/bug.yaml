@@ -4,6 +4,7 @@
 # sync. Then its power fails. It starts with its old database, and takes that for the new one.
 
 about: a power failure of a follower after it has installed a snapshot
+find: { violates: [durable, replicas], failed: 5 of 5 }
 cluster: { adapter: "etcd:v3.5.16:small-log", nodes: 3, disk: ext4 }
 load: { workload: set, clients: 6, keys: 1, rate: 100, per_key: 4000, timeout: 500ms, mix: { add: 1 } }
 rules:

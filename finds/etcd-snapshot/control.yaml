@@ -3,6 +3,7 @@
 # The same, but n3 is only killed, which undoes no rename.
 
 about: a follower is killed after it has installed a snapshot
+find: { violates: [durable, replicas], failed: 5 of 5 }
 cluster: { adapter: "etcd:v3.5.16:small-log", nodes: 3, disk: ext4 }
 load: { workload: set, clients: 6, keys: 1, rate: 100, per_key: 4000, timeout: 500ms, mix: { add: 1 } }
 rules:

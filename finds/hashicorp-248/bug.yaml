@@ -4,6 +4,7 @@
 # later, and the follower then forgets the entries that it has just acknowledged.
 
 about: a follower takes a snapshot while it receives one
+find: { violates: [invariants], says: responded with a log that ends, failed: 5 of 5 }
 cluster: { adapter: "hashicorp:v1.5:small-log:long-timeouts", nodes: 3 }
 load: { workload: register, clients: 4, keys: 32, rate: 100, mix: { write: 1 }, value_size: 16KiB }
 steps:

@@ -3,6 +3,7 @@
 # The same, but the follower takes no snapshot of its own meanwhile.
 
 about: a follower receives a snapshot
+find: { violates: [invariants], failed: 5 of 5 }
 cluster: { adapter: "hashicorp:v1.5:small-log:long-timeouts", nodes: 3 }
 load: { workload: register, clients: 4, keys: 32, rate: 100, mix: { write: 1 }, value_size: 16KiB }
 steps:

@@ -6,6 +6,7 @@
 # wrong entries. All nodes have the timeouts of Consul.
 
 about: a deposed leader's late message, with the same timeouts on all nodes
+find: { violates: [durable, linearizable, set, replicas], failed: 5 of 5 }
 cluster: { adapter: "hashicorp:consul-timeouts", nodes: 5 }
 load:
   - { workload: register, clients: 4, keys: 4, rate: 20, timeout: 500ms }

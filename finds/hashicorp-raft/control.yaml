@@ -3,6 +3,7 @@
 # The same faults, but n2 starts only after the late message.
 
 about: a deposed leader's late message reaches no follower of its term
+find: { violates: [durable, linearizable, set, replicas], failed: 5 of 5 }
 cluster: { adapter: "hashicorp:consul-timeouts", nodes: 5 }
 load:
   - { workload: register, clients: 4, keys: 4, rate: 20, timeout: 500ms }

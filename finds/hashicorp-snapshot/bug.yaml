@@ -4,6 +4,7 @@
 # the names whose directory was not synced, as POSIX allows.
 
 about: a power failure of a node that has taken a snapshot
+find: { violates: [processes, rejoins], failed: 10 of 10 }
 cluster: { adapter: "hashicorp:v1.5:small-log", nodes: 3, disk: own }
 load: { workload: set, clients: 6, rate: 200, sticky: half, timeout: 500ms }
 steps:

@@ -3,6 +3,7 @@
 # The same on ext4, which saves the name of a file when that file is synced.
 
 about: a power failure of a node that has taken a snapshot
+find: { violates: [processes, rejoins], failed: 10 of 10 }
 cluster: { adapter: "hashicorp:v1.5:small-log", nodes: 3, disk: ext4 }
 load: { workload: set, clients: 6, rate: 200, sticky: half, timeout: 500ms }
 steps:

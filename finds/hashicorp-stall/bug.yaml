@@ -4,6 +4,7 @@
 # The follower and the third node are a majority, and should elect a new leader.
 
 about: the leader is cut off while it sends a snapshot
+find: { violates: [progress], failed: 5 of 5 }
 cluster: { adapter: "hashicorp:v1.5:small-log", nodes: 3 }
 load: { workload: register, clients: 4, keys: 32, rate: 60, mix: { write: 1 }, value_size: 16KiB }
 steps:

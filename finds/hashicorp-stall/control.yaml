@@ -3,6 +3,7 @@
 # The same, but the leader is killed, so that its kernel closes the connection.
 
 about: the leader is killed while it sends a snapshot
+find: { violates: [progress], failed: 5 of 5 }
 cluster: { adapter: "hashicorp:v1.5:small-log", nodes: 3 }
 load: { workload: register, clients: 4, keys: 32, rate: 60, mix: { write: 1 }, value_size: 16KiB }
 steps:

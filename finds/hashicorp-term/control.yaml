@@ -3,6 +3,7 @@
 # The same, but the heartbeat arrives before the election timeout.
 
 about: a heartbeat that reaches a new candidate with a slow disk
+find: { violates: [invariants], failed: 5 of 5 }
 cluster: { adapter: "hashicorp:v1.5:quick", nodes: 3 }
 load: { workload: register, clients: 2, rate: 10 }
 steps:

@@ -4,6 +4,7 @@
 # changes for one revision may both be acknowledged. Slow links make that likely.
 
 about: clients compare and set one key
+find: { violates: [linearizable], failed: 5 of 5 }
 cluster: { adapter: "nats:v2.9", nodes: 3 }
 load: { workload: register, clients: 8, keys: 1, rate: 300, mix: { read: 1, cas: 2 } }
 rules:

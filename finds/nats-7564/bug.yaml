@@ -5,6 +5,7 @@
 # `disk: ext4` leaves out another loss: NATS does not sync the directories of its new files.
 
 about: a power failure of all nodes while clients add to sets
+find: { violates: [data, durable, linearizable, set, replicas], failed: 5 of 5 }
 cluster: { adapter: "nats:v2.12.1", nodes: 3, disk: ext4 }
 load: { workload: set, clients: 6, keys: 3, per_key: 3000, timeout: 2s, rate: 60, mix: { add: 30, read: 1 } }
 rules:

@@ -5,6 +5,7 @@
 # `disk: ext4` leaves out another loss: NATS does not sync the directories of its new files.
 
 about: a power failure of one node, between two partitions
+find: { violates: [durable, invariants], failed: 5 of 5 }
 cluster: { adapter: "nats:v2.12.1", nodes: 3, disk: ext4 }
 load: { workload: set, clients: 3, keys: 1, per_key: 3000, rate: 30, mix: { add: 1 } }
 rules:

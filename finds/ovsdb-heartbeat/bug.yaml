@@ -4,6 +4,7 @@
 # behind them. Its responses are held back, so that they are more than its log has entries.
 
 about: a distant follower of a new cluster is restarted
+find: { violates: [processes], says: SIGSEGV, failed: 3 of 5 }
 cluster: { adapter: ovsdb, nodes: 3 }
 load: { workload: register, clients: 8, keys: 1, rate: 200, mix: { write: 1 }, timeout: 100ms }
 warm_up: 100ms

@@ -9,6 +9,7 @@
 # five seconds after the others. They have acknowledged writes meanwhile, which are lost.
 
 about: terms rise, all nodes are killed at once, one comes back late, and the leader is cut off
+find: { violates: [durable, linearizable, set, replicas], failed: 5 of 5 }
 cluster: { adapter: "pysyncobj:v0.3.14", nodes: 3 }
 load:
   workload: set

@@ -5,6 +5,7 @@
 # n3 leads first, since of two nodes the one with the higher address dials.
 
 about: an old message reaches a follower just before its leader is lost
+find: { violates: [durable], failed: 4 of 5 }
 cluster: { adapter: pysyncobj, nodes: 3 }
 load: { workload: set, clients: 6, keys: 1, rate: 30, sticky: half, timeout: 200ms, mix: { add: 1 } }
 steps:

@@ -3,6 +3,7 @@
 # The same faults, but no message is late.
 
 about: a leader is lost while a follower is behind
+find: { violates: [durable], failed: 4 of 5 }
 cluster: { adapter: pysyncobj, nodes: 3 }
 load: { workload: set, clients: 6, keys: 1, rate: 30, sticky: half, timeout: 200ms, mix: { add: 1 } }
 steps:

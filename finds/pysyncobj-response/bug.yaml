@@ -4,6 +4,7 @@
 # counts them for other entries at the same indexes, and commits these with two of five nodes.
 
 about: responses of an earlier term reach a leader that was elected again
+find: { violates: [durable, invariants], failed: 3 of 5 }
 cluster: { adapter: pysyncobj, nodes: 5 }
 load: { workload: set, clients: 16, keys: 1, rate: 150, sticky: half, timeout: 100ms, mix: { add: 1 } }
 optional_steps: true

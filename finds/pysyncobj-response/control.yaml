@@ -3,6 +3,7 @@
 # The same, but no response is held back.
 
 about: a leader is elected again, and is cut off with one follower
+find: { violates: [durable, invariants], failed: 3 of 5 }
 cluster: { adapter: pysyncobj, nodes: 5 }
 load: { workload: set, clients: 16, keys: 1, rate: 150, sticky: half, timeout: 100ms, mix: { add: 1 } }
 optional_steps: true

@@ -4,6 +4,7 @@
 # healing it gets the new commit index before the snapshot, and answers the calls that were waiting.
 
 about: a deposed leader needs a snapshot
+find: { violates: [durable], failed: 3 of 5 }
 cluster: { adapter: pysyncobj, nodes: 3, args: [--snapshot-every=10] }
 load: { workload: set, clients: 6, keys: 1, rate: 30, per_key: 4000, timeout: 5s, sticky: true, mix: { add: 1 } }
 rules:

@@ -3,6 +3,7 @@
 # The same faults, but logs are not compacted, so the deposed leader gets entries.
 
 about: a deposed leader needs no snapshot
+find: { violates: [durable], failed: 3 of 5 }
 cluster: { adapter: pysyncobj, nodes: 3 }
 load: { workload: set, clients: 6, keys: 1, rate: 30, per_key: 4000, timeout: 5s, sticky: true, mix: { add: 1 } }
 rules:

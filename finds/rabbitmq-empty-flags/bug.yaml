@@ -4,6 +4,7 @@
 # empty, and the node exits at each start.
 
 about: a power failure soon after the first start
+find: { violates: [processes], failed: 5 of 5 }
 cluster: { adapter: rabbitmq, nodes: 1, disk: ext4 }
 steps:
   - { node: any, do: power_failure, for: 200ms }

@@ -5,6 +5,7 @@
 # that it has not loaded yet, and exits.
 
 about: a node starts faster than its peer
+find: { violates: [processes], failed: 3 of 5 }
 cluster: { adapter: "rabbitmq:short-limits", nodes: 2 }
 load: { workload: queue, clients: 1, rate: 2, timeout: 2s }
 warm_up: 100ms

@@ -3,6 +3,7 @@
 # Both nodes are killed, and start one after the other.
 
 about: a node starts while its peer waits for it
+find: { violates: [processes], failed: 3 of 5 }
 cluster: { adapter: "rabbitmq:short-limits", nodes: 2 }
 load: { workload: queue, clients: 1, rate: 2, timeout: 2s }
 warm_up: 3s

@@ -4,6 +4,7 @@
 # waits for the tables of the other, because neither connects again.
 
 about: nodes start during a partition
+find: { violates: [recovers], failed: 5 of 5 }
 cluster: { adapter: "rabbitmq:short-limits", nodes: 2 }
 load: { workload: queue, clients: 1, rate: 2, timeout: 2s }
 warm_up: 3s

@@ -4,6 +4,7 @@
 # complete. The follower and the third node are a majority, and should elect a new leader.
 
 about: the leader is cut off during its TLS handshakes with a follower
+find: { violates: [progress], failed: 5 of 5 }
 cluster: { adapter: vault, nodes: 3 }
 load: { workload: set, clients: 2, rate: 10, timeout: 1s }
 steps:

@@ -3,6 +3,7 @@
 # The same, but no connection of the leader reaches the follower.
 
 about: the leader is cut off before it has connected to a follower
+find: { violates: [progress], failed: 5 of 5 }
 cluster: { adapter: vault, nodes: 3 }
 load: { workload: set, clients: 2, rate: 10, timeout: 1s }
 steps:

@@ -4,6 +4,7 @@
 # clients stay with it. One of them does not notice that it has lost the lead, and serves old values.
 
 about: leaders that were unsealed twice are cut off
+find: { violates: [linearizable], failed: 5 of 5 }
 cluster: { adapter: "vault:repeated-unseal:current-reads", nodes: 3 }
 load: { workload: register, clients: 6, keys: 1, rate: 30, sticky: true, timeout: 500ms }
 steps:

@@ -16,7 +16,7 @@ cluster   attach            apply a rule file
           watch, rules      show the cluster live; list or switch its rules
 Find      run               start a cluster and clients, inject faults, judge
 bugs      hunt, shrink      search for violations; reduce one to a few steps
-          exec              run your own tests, which ask for faults
+          retest, exec      show that finds are fixed; run your own tests
 Results   check, report     judge a history; write or compare reports
           replay            repeat a run and compare the two
 Files     lint, adapter     check a rule file; try an adapter on a cluster
@@ -40,6 +40,7 @@ const EXAMPLES: &[&str] = &[
     "raftq demo --adapter etcd",
     "raftq hunt ./adapter.yaml --for 10m",
     "raftq shrink runs/hunt-etcd/7-watch",
+    "raftq retest finds",
     "raftq exec -- go test ./...",
     "raftq get etcd",
     "raftq adapter check ./adapter.yaml",

@@ -1,4 +1,4 @@
-//! `raftq hunt` and `raftq shrink`.
+//! `raftq hunt`, `raftq shrink` and `raftq retest`.
 
 use super::fleet::FleetArgs;
 use super::running::RunningArgs;
@@ -7,7 +7,8 @@ use raftq_common::Error;
 use raftq_common::time::Nanos;
 use raftq_control::status::Status;
 use raftq_core::rules::duration;
-use raftq_fleet::agent::hunting::default_jobs;
+use raftq_hunt::retest::{self, Retest};
+use raftq_scenario::Replacements;
 use raftq_hunt::campaign::Hunt;
 use raftq_hunt::fault_names;
 use raftq_hunt::move_choice::MoveSelection;
@@ -35,7 +36,8 @@ pub(super) struct HuntArgs {
     /// End with the first violation that is not known
     #[arg(long)]
     first: bool,
-    /// Do not fail for the finds in this file, such as the finds.txt of an earlier hunt
+    /// Do not fail for the finds in this file, such as the finds.txt of an earlier hunt, or in this
+    /// directory of finds
     #[arg(long, value_name = "FILE")]
     known: Option<PathBuf>,
     /// Do not use the adapter's variant `quick`, which has short timeouts
@@ -64,7 +66,7 @@ pub(super) struct HuntArgs {
 pub(super) struct ShrinkArgs {
     /// The directory of a run with a violation
     run: PathBuf,
-    /// The check that has to stay violated [default: the first that is]
+    /// The invariant or check that has to stay violated [default: that in the name of the find]
     #[arg(long, value_name = "NAME")]
     check: Option<String>,
     /// Measure rates by N runs, and judge each step by up to N; rare violations need more
@@ -78,13 +80,32 @@ pub(super) struct ShrinkArgs {
     effort: Effort,
 }
 
+/// Arguments of `raftq retest`.
+#[derive(Clone, Debug, clap::Args)]
+#[command(mut_arg("lasts", |it| it.help("Start runs of each find for at most this long")))]
+pub(super) struct RetestArgs {
+    /// Scenarios that `raftq shrink` has written, or directories with them
+    #[arg(value_name = "FIND|DIR", default_value = "finds")]
+    paths: Vec<PathBuf>,
+    /// Use this adapter instead of that of each find
+    #[arg(long, value_name = "NAME")]
+    adapter: Option<String>,
+    /// Make exactly N runs of each find, to measure its rate [default: until it is decided]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=1000))]
+    runs: Option<u64>,
+    /// Directory for junit.xml, retest.json and the evidence [default: a new one in runs/]
+    #[arg(long, value_name = "DIR")]
+    out: Option<PathBuf>,
+    #[command(flatten)]
+    effort: Effort,
+}
+
 #[derive(Clone, Debug, clap::Args)]
 struct Effort {
     /// Try new scenarios for this long
     #[arg(long = "for", value_name = "TIME", default_value = "15m", value_parser = duration)]
     lasts: Nanos,
-    /// Number of clusters at a time, on each host [default: one for each CPU; a hunt on this
-    /// host adds more while its CPUs have room]
+    /// Number of clusters at a time, on each host [default: by the number of CPUs]
     #[arg(long, short, value_name = "N", value_parser = clap::value_parser!(u8).range(1..))]
     jobs: Option<u8>,
     /// End a run that takes longer [default: twice what its scenario and adapter allow]
@@ -134,10 +155,21 @@ pub(super) fn hunt(args: HuntArgs) -> ExitCode {
 
 pub(super) fn shrink(ShrinkArgs { run, check, runs, out, effort }: ShrinkArgs) -> ExitCode {
     let out = out.unwrap_or_else(|| run.join("shrunk"));
-    let (jobs, lasts) = (effort.jobs.map_or_else(default_jobs, usize::from), effort.lasts.into());
+    let (jobs, lasts) = (effort.jobs, effort.lasts.into());
     let run_timeout = effort.run_timeout.map(Into::into);
     let shrink = Shrink { run, check, runs, jobs, lasts, run_timeout, out };
     end(shrink.run(&mut Status::new(effort.quiet)))
+}
+
+pub(super) fn retest(RetestArgs { paths, adapter, runs, out, effort }: RetestArgs) -> ExitCode {
+    let retest = Retest {
+        paths,
+        replace: Replacements { adapter, ..Replacements::default() },
+        effort: retest::Effort { runs, jobs: effort.jobs, lasts: effort.lasts.into() },
+        run_timeout: effort.run_timeout.map(Into::into),
+        out,
+    };
+    end(retest.run(&mut Status::new(effort.quiet)))
 }
 
 fn end(result: Result<u8, Error>) -> ExitCode {

@@ -78,6 +78,8 @@ enum Command {
     Hunt(hunt::HuntArgs),
     /// Reduce a run with a violation to a short scenario
     Shrink(hunt::ShrinkArgs),
+    /// Run finds again, and say of each whether it is fixed
+    Retest(hunt::RetestArgs),
     /// Run your own tests, with raftq ready for their requests; needs no root
     Exec(exec::ExecArgs),
     /// Download the system of an adapter, such as etcd; needs no root
@@ -174,6 +176,7 @@ fn dispatch() -> ExitCode {
         Ok(Cli { command: Some(Command::Demo(args)), .. }) => experiment(&args, args.demo()),
         Ok(Cli { command: Some(Command::Hunt(args)), .. }) => hunt::hunt(args),
         Ok(Cli { command: Some(Command::Shrink(args)), .. }) => hunt::shrink(args),
+        Ok(Cli { command: Some(Command::Retest(args)), .. }) => hunt::retest(args),
         Ok(Cli { command: Some(Command::Get(args)), .. }) => get::run(&args),
         Ok(Cli { command: Some(Command::Adapter(command)), .. }) => adapter::run(&command),
         Ok(Cli { command: Some(Command::Rules(args)), .. }) => rules::run(&args),

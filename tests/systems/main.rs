@@ -30,6 +30,7 @@ mod proof;
 mod repeat;
 mod report;
 mod run;
+mod retest;
 mod running;
 mod shipped;
 mod shutdown;

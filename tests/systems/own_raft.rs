@@ -72,14 +72,19 @@ fn each_step_of_the_tutorial_ends_as_described() {
         for command in text.lines().filter(|_| language == "sh") {
             let code;
             (code, said) = shell(directory.path(), command);
-            assert_eq!(code, Some(0), "{command}\n{said}");
+            assert_eq!(code, Some(command.ends_with("# exit code 1").into()), "{command}\n{said}");
+            if command == "raftq run elections.yaml" {
+                assert!(said.contains("holds     invariants"), "{said}");
+                assert!(said.contains("\"cut the next one off\": active 1x"), "{said}");
+            }
             commands += 1;
         }
+        // The messages of the proposal have counts that vary.
+        if language.is_empty() && commands >= 6 {
+            assert!(said.contains(text.trim_end()), "{said}");
+        }
     }
-    assert_eq!(commands, 6);
-    let shown = blocks().pop().expect("a result").2;
-    assert!(said.contains(shown.trim_end()) && said.contains("holds     invariants"), "{said}");
-    assert!(said.contains("\"cut the next one off\": active 1x"), "{said}");
+    assert_eq!(commands, 13);
 }
 
 #[test]

@@ -6,15 +6,19 @@
 //! disk, they skip that disk. After the same find twice, and in a fifth of all runs, they skip its
 //! fault; without a fault, the moves that have led to it twice.
 
+mod confirm;
+mod record;
+mod resume;
+
+use confirm::Suspicion;
 use super::fault::{self, Fault};
-use super::finds::{self, DIRECTORIES_MAX, Known, ViolatingRun};
+use super::finds::{self, Known, ViolatingRun};
 use super::jobs::Jobs;
 use super::move_choice::MoveSelection;
-use super::runs::{Ended, Runs, violated, write};
+use super::runs::{Ended, Runs, violated};
 use super::space::{Plan, Space};
-use super::state::{HELD, State, whole_line};
-use super::yaml;
-use super::{page, situations, survey};
+use super::state::{State, whole_line};
+use super::{episodes, page, survey};
 use fastrand::Rng;
 use raftq_common::clock::{now, since};
 use raftq_common::{Error, clock};
@@ -29,10 +33,9 @@ use raftq_kernel::terminal::color::{Line, TextStyle, bar};
 use raftq_nemesis::permission::ONLY_MINORITY;
 use raftq_results::facts::Fact;
 use raftq_results::gap::Missing;
-use raftq_results::outcome::{BAD_INPUT, HOLDS};
+use raftq_results::outcome::BAD_INPUT;
 use raftq_results::stored_run::StoredRun;
 use raftq_results::verdict_stored::Summary;
-use raftq_results::verdicts::CheckVerdict;
 use raftq_scenario::{Replacements, Scenario, is_scenario};
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
@@ -144,6 +147,48 @@ impl Hunt {
         Ok(plan)
     }
 
+    /// Counts what a run has written to a running cluster. Returns why no further run may follow.
+    fn spend(&self, ended: &Ended) -> Option<String> {
+        let budget = &self.running.as_ref()?.0.budget;
+        budget.add_run(&ended.run());
+        budget.ends_series()
+    }
+
+    /// Opens the directory, and does all that comes before the first run. Also returns how many
+    /// finds are not new, and whether the hunt has had runs before.
+    fn open(
+        &self,
+        space: &mut Space,
+        status: &mut Status,
+    ) -> Result<(State, Runs<Plan>, (usize, bool)), Error> {
+        let mut cluster = space.setups[0]["cluster"].clone();
+        if let Some((wanted, _)) = &self.running {
+            cluster["running"] = serde_json::json!(wanted.target);
+        }
+        let mut state = State::open(&self.out, cluster)?;
+        state.known = self.known.as_deref().map(Known::read).transpose()?.unwrap_or_default();
+        let mut runs = Runs::new(&self.out, self.run_timeout)?;
+        self.resume(&mut state, &mut runs, status)?;
+        let before = (state.new_finds(), state.count() > 0);
+        state.save(&self.out)?;
+        self.find_protocol(space, &mut state, &mut runs, status)?;
+        // The user may have corrected the description since these runs were planned.
+        let described = state.planned.iter_mut();
+        for old in described.filter_map(|it| it.scenario.pointer_mut("/cluster/protocol")) {
+            old.clone_from(&space.setups[0]["cluster"]["protocol"]);
+        }
+        adapt(space, &mut state, status);
+        Ok((state, runs, before))
+    }
+
+    /// Draws the conclusions from a new result, and writes the files.
+    fn save(&self, space: &mut Space, state: &mut State, status: &mut Status) -> Result<(), Error> {
+        adapt(space, state, status);
+        state.sources.accept(&self.out.join(survey::FILE));
+        state.save(&self.out)?;
+        page::save(state, &self.out)
+    }
+
     /// `options` name the running cluster in the commands that the result prints.
     fn search(
         &self,
@@ -152,17 +197,7 @@ impl Hunt {
         options: &[String],
     ) -> Result<u8, Error> {
         space.remarks().for_each(|remark| status.say(remark));
-        let mut cluster = space.setups[0]["cluster"].clone();
-        if let Some((wanted, _)) = &self.running {
-            cluster["running"] = serde_json::json!(wanted.target);
-        }
-        let mut state = State::open(&self.out, cluster)?;
-        state.known = self.known.as_deref().map(Known::read).transpose()?.unwrap_or_default();
-        let mut runs = Runs::new(&self.out, self.run_timeout)?;
-        let (known, is_resumed) = (state.new_finds(), state.count() > 0);
-        state.save(&self.out)?;
-        self.find_protocol(space, &mut state, &mut runs, status)?;
-        adapt(space, &mut state, status);
+        let (mut state, mut runs, (known, is_resumed)) = self.open(space, status)?;
         if let Some(fleet) = self.fleet.clone() {
             runs.use_fleet(fleet, self.jobs)?;
         }
@@ -178,13 +213,30 @@ impl Hunt {
         let (earlier, mut last_error) = (state.count(), None);
         let mut waiting = VecDeque::from(state.planned.clone());
         let (mut began, mut failures) = (now(), FAILURES_MAX - 2);
+        let (mut suspicions, mut is_interrupted) = (Vec::new(), false);
         while !(self.wants_one && state.new_finds() > known) {
             // Read once, so that every job gets a run however long planning takes.
             let left = self.lasts.saturating_sub(since(began));
             if self.fleet.is_none() {
                 jobs.measure(now(), runs.count());
             }
-            while runs.count() < runs.capacity().unwrap_or(jobs.count()) && !left.is_zero() {
+            // After its time, a hunt repeats only what its exit code depends on.
+            suspicions.retain(|_| !left.is_zero() || state.new_finds() == 0);
+            if let Some(one) = suspicions.pop_if(|_| runs.count() == 0 && !clock::interrupted()) {
+                let end = self.confirm(&one, (space, &mut state), &mut runs, status)?;
+                self.save(space, &mut state, status)?;
+                if has_to_end(end, None, &state, status)? {
+                    break;
+                }
+                continue;
+            }
+            let is_late = since(began) > self.lasts.saturating_add(space.time_to_finish());
+            if is_late && state.count() > earlier && self.running.is_none() && !is_interrupted {
+                is_interrupted = true;
+                runs.interrupt();
+            }
+            let is_open = !left.is_zero() && suspicions.is_empty();
+            while is_open && runs.count() < runs.capacity().unwrap_or(jobs.count()) {
                 let plan = match waiting.pop_front() {
                     None => self.plan(space, &mut state, left, &mut rng)?,
                     resumed => resumed,
@@ -200,10 +252,7 @@ impl Hunt {
             }
             let Some((plan, ended)) = runs.poll() else { continue };
             jobs.learn(ended.result.as_ref().ok().and_then(|summary| summary.host.as_ref()));
-            let no_room = self.running.as_ref().and_then(|(wanted, _)| {
-                wanted.budget.add_run(&ended.run());
-                wanted.budget.ends_series()
-            });
+            let no_room = self.spend(&ended);
             state.seconds = seconds + since(began).as_secs_f64();
             if let Some(note) = self.leave_out(space, &plan, &ended) {
                 state.adjust(note, status);
@@ -220,21 +269,11 @@ impl Hunt {
             {
                 return Err(error.clone());
             }
+            let begun = episodes::begun(&ended.run(), None);
             status.say(&self.record(&mut state, &plan, &ended)?);
-            adapt(space, &mut state, status);
-            state.save(&self.out)?;
-            page::save(&state, &self.out)?;
-            if let Some(why) = no_room {
-                status.warn(&format!("the hunt ends here: {why}"));
-                break;
-            }
-            if let Some(why) = self.left_fault(&ended) {
-                let error =
-                    Error::with_hint(format!("the hunt ends here: {why}"), "check the nodes");
-                if state.new_finds() == 0 {
-                    return Err(error);
-                }
-                status.warn(&error.to_string());
+            suspicions.extend(Suspicion::of_last(&state, &plan, begun)?);
+            self.save(space, &mut state, status)?;
+            if has_to_end(no_room, self.left_fault(&ended), &state, status)? {
                 break;
             }
         }
@@ -386,69 +425,24 @@ impl Hunt {
         space.is_quick &= !self.keeps_timeouts;
         Ok(space)
     }
+}
 
-    /// Takes in the result of a run, and describes it in a line.
-    fn record(&self, state: &mut State, plan: &Plan, ended: &Ended) -> Result<String, Error> {
-        let (number, seconds) = (state.count() + 1, state.seconds);
-        state.planned.retain(|it| it != plan);
-        let host = ended.host.as_ref().map_or(String::new(), |host| format!(" on {host}"));
-        let mut line = format!("{seconds:5.0} s  run {number}{host}");
-        let (word, why) = match &ended.result {
-            Err(error) => ("failed", Some(error.to_string())),
-            Ok(summary) => {
-                let shown = situations::of(&ended.run(), &plan.scenario, &summary.timeline);
-                let lasted = summary.faults_ns.1.saturating_sub(summary.faults_ns.0);
-                let new = state.learn(plan, &shown, lasted as f64 / 1e9);
-                state.learn_responses(summary.calls.iter().map(|(_, counts)| counts));
-                state.learn_invariants(summary);
-                state.is_in_memory |= summary.notes.iter().any(|it| it == IN_MEMORY);
-                state.notes.extend(summary.notes.iter().take(4).cloned());
-                let episodes = shown.episodes.len();
-                line = format!(
-                    "{line}, {} nodes, {episodes} episodes, {new} new situations",
-                    summary.nodes
-                );
-                match ViolatingRun::of(summary, plan, &shown.begun, number)
-                    .map(|it| ViolatingRun { seconds, ..it })
-                {
-                    Some(found) => ("violated", Some(self.keep(state, found, plan, ended)?)),
-                    None => why_inconclusive(summary, &ended.run())
-                        .map_or((HELD, None), |why| ("undecided", Some(why))),
-                }
-            }
-        };
-        let count = state.runs.entry(word.into()).or_default();
-        *count += 1;
-        if let Some(why) =
-            why.as_ref().filter(|_| word != "violated" && *count <= DIRECTORIES_MAX as u64)
-        {
-            let text = format!("{why}\n\n{}", yaml::text(&plan.scenario));
-            write(&self.out.join(format!("{number}-{word}.txt")), &text)?;
-            if ended.result.is_ok() {
-                ended.keep(&self.out.join(format!("{number}-{word}")))?;
-            }
-        }
-        let why = why.map(|why| format!(": {}", whole_line(&why))).unwrap_or_default();
-        Ok(format!("{line}, {word}{why}"))
+/// Whether a hunt ends, because it has reached a `limit` or has left a `fault` in the cluster.
+fn has_to_end(
+    limit: Option<String>,
+    fault: Option<String>,
+    state: &State,
+    status: &mut Status,
+) -> Result<bool, Error> {
+    let ends = |why| format!("the hunt ends here: {why}");
+    let fault = fault.map(|why| Error::with_hint(ends(why), "check the nodes"));
+    match (limit, fault) {
+        (None, None) => return Ok(false),
+        (_, Some(error)) if state.new_finds() == 0 && state.suspicions.is_empty() => return Err(error),
+        (_, Some(error)) => status.warn(&error.to_string()),
+        (Some(why), None) => status.warn(&ends(why)),
     }
-
-    /// Keeps a violation, and returns its checks.
-    fn keep(
-        &self,
-        state: &mut State,
-        found: ViolatingRun,
-        plan: &Plan,
-        ended: &Ended,
-    ) -> Result<String, Error> {
-        write(&self.out.join(format!("{}.yaml", found.name)), &yaml::text(&plan.scenario))?;
-        if found.is_evidence_beside(&state.found) {
-            ended.keep(&self.out.join(&found.name))?;
-        }
-        let known = if state.known.has(&found) { " (known)" } else { "" };
-        let checks = format!("{}{known}", found.checks);
-        state.found.push(found);
-        Ok(checks)
-    }
+    Ok(true)
 }
 
 /// Leaves out what would only show the bugs again that were found, since each ends its run.
@@ -493,16 +487,4 @@ fn adapt(space: &mut Space, state: &mut State, status: &mut Status) {
     for note in notes {
         state.adjust(note, status);
     }
-}
-
-/// Why a run without a violation proves little.
-fn why_inconclusive(summary: &Summary, run: &Path) -> Option<String> {
-    let open = summary.findings.iter().find(|finding| finding.verdict == CheckVerdict::Undecided);
-    let warning = || summary.network.warnings.first().cloned().unwrap_or_default();
-    let is_done = |fact| matches!(fact, Fact::Done { undo: false, failed: false, .. });
-    let has_acted = summary.network.rules.iter().any(|rule| rule.acted > 0)
-        || StoredRun::at(run).facts().any(|it| is_done(it.fact));
-    open.map(|finding| finding.detail.clone())
-        .or((summary.exit_code != HOLDS).then(warning))
-        .or((!has_acted).then(|| "no fault acted".to_owned()))
 }

@@ -4,9 +4,13 @@ use super::step::one_or_list;
 use super::yaml;
 use serde_json::{Map, Value, json};
 use std::ops::Range;
+use std::path::Path;
+use raftq_results::facts::Fact;
+use raftq_results::stored_run::StoredRun;
 
 /// A step of any scenario, also one that a user has written.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
+#[serde(from = "Value", into = "Value")]
 pub(super) enum Written {
     Heal,
     Step(Parts),
@@ -54,52 +58,52 @@ impl Written {
         if let Self::Step(parts) = self { Some(parts) } else { None }
     }
 
+    pub(super) fn action(&self) -> Option<&Value> {
+        self.parts()?.rest.get("do")
+    }
+
     pub(super) fn expects_commit(&self) -> bool {
         self.parts().is_some_and(|parts| parts.expects.is_some())
     }
 }
 
-/// The steps of a scenario.
-pub(super) fn read(scenario: &Value) -> Vec<Written> {
-    scenario["steps"].as_array().into_iter().flatten().map(Written::read).collect()
+impl From<Value> for Written {
+    fn from(step: Value) -> Self {
+        Self::read(&step)
+    }
 }
 
-/// Steps as a scenario has them.
-pub(super) fn json(steps: &[Written]) -> Value {
-    steps.iter().map(Written::json).collect()
+impl From<Written> for Value {
+    fn from(step: Written) -> Self {
+        step.json()
+    }
 }
 
-/// Changes each step of a scenario, except `heal`.
-fn change(scenario: &mut Value, change: impl Fn(&mut Parts)) {
-    for written in scenario.get_mut("steps").and_then(Value::as_array_mut).into_iter().flatten() {
-        if let Written::Step(mut parts) = Written::read(written) {
-            change(&mut parts);
-            *written = Written::Step(parts).json();
+/// Changes each step, except `heal`.
+fn change(steps: &mut [Written], change: impl Fn(&mut Parts)) {
+    for step in steps {
+        if let Written::Step(parts) = step {
+            change(parts);
         }
     }
 }
 
-/// The steps of each episode, with its `heal`.
-pub(super) fn split(scenario: &Value) -> Vec<Vec<Written>> {
-    read(scenario).split_inclusive(|step| *step == Written::Heal).map(Vec::from).collect()
-}
-
-/// The scenario with these of its episodes.
-pub(super) fn only(scenario: &Value, episodes: Range<usize>) -> Value {
-    let mut part = scenario.clone();
-    part["steps"] = json(&split(scenario)[episodes].concat());
-    part
-}
-
-/// Whether its steps can be taken again and again.
-pub(super) fn can_repeat(scenario: &Value) -> bool {
-    read(scenario).last() == Some(&Written::Heal)
-        && scenario["rules"].as_array().is_none_or(Vec::is_empty)
-}
-
 /// Lets steps only wait for the commits that they expect, so that any of them can be left out.
-pub(super) fn expect_nothing(scenario: &mut Value) {
-    change(scenario, |it| it.rest.extend(it.expects.take().map(|event| ("until".into(), event))));
+pub(super) fn expect_nothing(steps: &mut [Written]) {
+    change(steps, |it| it.rest.extend(it.expects.take().map(|event| ("until".into(), event))));
+}
+
+/// How many episodes a run has begun until this time of its clock. Steps go on for a while after a
+/// violation, since histories are not judged all the time.
+pub(super) fn begun(run: &Path, until_ns: Option<u64>) -> usize {
+    let waits = StoredRun::at(run).facts().filter_map(|it| match it.fact {
+        Fact::Waited { what, took_ns, .. } => until_ns
+            .is_none_or(|until| it.run_ns.saturating_sub(took_ns) <= until)
+            .then_some(what == "heal"),
+        _ => None,
+    });
+    let count = |(begun, is_healed): (usize, bool), heals| (begun + usize::from(is_healed), heals);
+    waits.fold((0, true), count).0
 }
 
 /// The steps without what some of them do and wait for. What these end and name goes to the next
@@ -126,15 +130,15 @@ pub(super) fn without(steps: &[Written], gone: &Range<usize>) -> Vec<Written> {
 }
 
 /// Removes what changes nothing: names that no step uses, of steps and of nodes.
-pub(super) fn remove_unused_names(scenario: &mut Value) {
-    let steps = read(scenario);
-    let all = || steps.iter().filter_map(Written::parts);
+pub(super) fn remove_unused_names(steps: &mut [Written]) {
+    let before = steps.to_vec();
+    let all = || before.iter().filter_map(Written::parts);
     let keys = ["from", "to", "between", "node", "via", "until"];
     let is_used = |name: &String| {
         let uses = all().flat_map(|it| keys.iter().filter_map(|key| it.rest.get(*key)));
         uses.chain(all().flat_map(|it| it.names.values())).any(|it| mentions(it, name))
     };
-    change(scenario, |step| {
+    change(steps, |step| {
         step.name.take_if(|name| !all().any(|it| it.ends.contains(name)));
         // A name that is not used may still keep a node from being drawn.
         if !step.names.keys().any(is_used) {
@@ -143,6 +147,7 @@ pub(super) fn remove_unused_names(scenario: &mut Value) {
     });
 }
 
+/// Whether this word is anywhere in a value.
 fn mentions(value: &Value, name: &str) -> bool {
     match value {
         Value::Array(all) => all.iter().any(|one| mentions(one, name)),
@@ -175,12 +180,12 @@ mod tests {
             json!("heal"),
         ];
         let steps = steps.each_ref().map(Written::read);
-        let mut rest = json!({ "steps": json(&without(&steps, &(1..3))) });
+        let mut rest = without(&steps, &(1..3));
         remove_unused_names(&mut rest);
         let expected = "optional_steps: true\nsteps:\n  \
                         - { name: a, between: [leader, rest], do: cut }\n  \
                         - { end: a, let: { x: leader, y: random }, node: x, do: kill }\n  - heal\n";
-        assert_eq!(yaml::text(&rest), expected);
+        assert_eq!(yaml::text(&json!({ "steps": rest })), expected);
         assert_eq!(without(&steps, &(0..5)), [Written::Heal]);
     }
 }

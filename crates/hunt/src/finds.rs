@@ -2,12 +2,17 @@
 //! known.
 
 use super::fault::Fault;
-use super::runs::violated;
+use super::draft::Draft;
+use super::retest::files;
+use super::runs::{FIND_NOTE, violated};
+use super::symptom::{Symptom, evidence_of, is_within};
+use raftq_experiment::notes::IN_MEMORY;
+use raftq_scenario::Replacements;
 use super::space::Plan;
 use raftq_common::Error;
-use raftq_harness::check::{Evidence, Verdict};
 use raftq_harness::{input, text};
 use raftq_report::cause::time_of;
+use raftq_report::headline;
 use raftq_results::verdict_stored::Summary;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,6 +38,9 @@ const FAMILIES: [&[Fault]; 9] = [
     &[Fault::Transfer],
     &[Fault::Late],
 ];
+
+/// The one find of nodes that lose everything in a restart, whichever invariant shows that first.
+const NOTHING_STORED: &str = "nothing_stored";
 
 /// One run with a violation.
 #[derive(Serialize, Deserialize)]
@@ -61,6 +69,15 @@ pub(super) struct ViolatingRun {
     /// The first panic of each node in its run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) panics: Vec<String>,
+    /// The name and the description of each violation. The first names the find.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) symptoms: Vec<(String, String)>,
+    /// Whether nodes that store nothing were restarted.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    forgets: bool,
+    /// Why it does not count as a find, if it does not.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub(super) doubt: String,
 }
 
 /// The family of a fault.
@@ -85,18 +102,22 @@ impl ViolatingRun {
         let blamed = blamed.unwrap_or(usize::MAX);
         let has_lost_power =
             plan.faults.get(blamed).is_some_and(|it| it.contains(&Fault::PowerFailure));
-        let of_wire = violated(summary).find(|it| alarm.is_some() && it.check == "invariants");
-        let earliest = violated(summary).find(|it| it.check == check);
+        let symptoms = Symptom::all(summary);
+        let after = family(plan, blamed).map(|i| FAMILIES[i][0].to_string()).unwrap_or_default();
+        let brief = |it: Symptom| (it.name, it.detail.lines().next().unwrap_or_default().into());
         let word = first.check.replace(|c: char| !c.is_ascii_alphanumeric(), "-");
         Some(Self {
             name: format!("{number}-{word}"),
             checks: Vec::from_iter(checks).join(", "),
-            detail: of_wire.or(earliest).unwrap_or(first).detail.clone(),
+            detail: symptoms.first()?.detail.clone(),
+            symptoms: symptoms.into_iter().map(brief).collect(),
+            forgets: forgets(summary, &after),
+            doubt: String::new(),
             seconds: 0.0,
             moves: plan.moves.get(blamed).cloned().unwrap_or_default(),
             cause: alarm.map(|alarm| alarm.invariant.word().to_owned()).unwrap_or_default(),
             anomaly: evidence.map(|it| it.anomaly.clone()).unwrap_or_default(),
-            after: family(plan, blamed).map(|i| FAMILIES[i][0].to_string()).unwrap_or_default(),
+            after,
             is_strict: has_lost_power.then(|| plan.has_strict_disk()),
             panics: summary.panics.iter().map(ToString::to_string).collect(),
         })
@@ -106,11 +127,32 @@ impl ViolatingRun {
     pub(super) fn is_evidence_beside(&self, earlier: &[Self]) -> bool {
         let alike: Vec<_> = earlier.iter().filter(|it| it.key() == self.key()).collect();
         alike.len() < DIRECTORIES_MAX
+            || self.symptoms.iter().any(|own| alike.iter().all(|it| !it.shows(&own.0)))
             || alike.iter().all(|it| (&it.moves, &it.anomaly) != (&self.moves, &self.anomaly))
     }
 
-    /// What was violated: the invariant, which shows a bug before a client does, or the check.
-    fn what(&self) -> &str {
+    pub(super) fn shows(&self, symptom: &str) -> bool {
+        self.symptoms.iter().any(|it| it.0 == symptom)
+    }
+
+    /// The name of the violation that is likeliest to have caused the others.
+    pub(super) fn symptom(&self) -> &str {
+        self.symptoms.first().map_or(self.released_name(), |it| &it.0)
+    }
+
+    /// The name of its find, without the fault.
+    pub(super) fn what(&self) -> &str {
+        if self.forgets { NOTHING_STORED } else { self.symptom() }
+    }
+
+    /// Whether a line of `--known` means it. A name without a fault stands for all faults.
+    fn is_named(&self, line: &str) -> bool {
+        let (what, after) = line.split_once(" after ").unwrap_or((line, &self.after));
+        after == self.after && (self.released_name() == what || is_within(self.what(), what))
+    }
+
+    /// What hunts up to version 2 have called it: its invariant, or its first check.
+    fn released_name(&self) -> &str {
         let check = self.name.split_once('-').map_or(self.checks.as_str(), |(_, check)| check);
         if self.cause.is_empty() { check } else { &self.cause }
     }
@@ -122,10 +164,7 @@ impl ViolatingRun {
 
     /// The name of its bug.
     pub(super) fn key(&self) -> String {
-        match self.after.as_str() {
-            "" => self.what().into(),
-            after => format!("{} after {after}", self.what()),
-        }
+        name(self.what(), &self.after)
     }
 }
 
@@ -150,13 +189,36 @@ fn blamed_episode(
     episodes.min_by_key(|it| family(plan, *it).unwrap_or(usize::MAX)).filter(|_| seen > from)
 }
 
-/// The operations that prove a violation of a history.
-fn evidence_of<'s>(summary: &'s Summary, check: &str) -> Option<&'s Evidence> {
-    let mut checks = summary.histories.iter().flat_map(|(_, judged)| &judged.checks);
-    checks.find_map(|it| match &it.verdict {
-        Verdict::Violated { evidence } if it.name.word() == check => Some(evidence),
-        _ => None,
-    })
+/// Whether faults of this family restart nodes that have written no file.
+fn forgets(summary: &Summary, family: &str) -> bool {
+    summary.notes.iter().any(|it| it == IN_MEMORY)
+        && faults_of(family).iter().any(|it| it.needs_storage())
+}
+
+fn name(what: &str, after: &str) -> String {
+    if after.is_empty() || what == NOTHING_STORED { what.into() } else { format!("{what} after {after}") }
+}
+
+/// The name of the find whose scenario has only the faults that it needs.
+pub(super) fn name_of(symptom: &Symptom, scenario: &Draft, summary: &Summary) -> String {
+    let text: String = scenario.actions().map(ToString::to_string).collect();
+    let fault = |word: &str| match word {
+        "power_failure" if scenario.cluster.sync_after_start.is_none() => Some(Fault::FirstStart),
+        "remove" | "add" | "promote" => Some(Fault::Replace),
+        "restart" => Some(Fault::Kill),
+        "fail" => Some(Fault::FailedSync),
+        _ => Fault::named(word),
+    };
+    let words = text.split(|c: char| !c.is_alphabetic() && c != '_');
+    let faults: Vec<Fault> = words.filter_map(fault).collect();
+    let family = FAMILIES.iter().find(|all| all.iter().any(|it| faults.contains(it)));
+    let after = family.map(|all| all[0].to_string()).unwrap_or_default();
+    name(if forgets(summary, &after) { NOTHING_STORED } else { &symptom.name }, &after)
+}
+
+/// What a kept run was kept for.
+pub(super) fn symptom_in_notes(summary: &Summary) -> Option<&str> {
+    summary.notes.iter().find_map(|it| it.strip_prefix(FIND_NOTE)?.split(' ').next())
 }
 
 /// The violations by their bugs. What also occurs without a family of faults, or after more than
@@ -175,17 +237,32 @@ pub(super) fn by_bug(all: &[ViolatingRun]) -> BTreeMap<String, Vec<&ViolatingRun
     bugs
 }
 
+/// A line for each violation in the runs of a find, besides the one that is `shown`. It may be an
+/// effect of that one, or a bug of its own.
+pub(super) fn further_symptoms(shown: &ViolatingRun, all: &[&ViolatingRun]) -> Vec<String> {
+    let mut names = BTreeSet::from([shown.symptom()]);
+    let all = all.iter().flat_map(|run| run.symptoms.iter().map(|it| (&run.name, it)));
+    let new = all.filter(|(_, it)| names.insert(&it.0));
+    new.map(|(run, (name, detail))| format!("{name} in {run}: {}", headline(detail))).collect()
+}
+
 /// The finds that the user knows, by their names.
 #[derive(Debug, Default)]
 pub struct Known(BTreeSet<String>);
 
 impl Known {
-    /// Reads a file with one name on each line. `#` begins a comment.
+    /// Reads a file with one name on each line. `#` begins a comment. Of a directory, it reads the
+    /// names of its finds.
     pub fn read(path: &Path) -> Result<Self, Error> {
         let read = || -> Result<String, Box<dyn std::error::Error>> {
             Ok(text::decode(input::read(path, FILE_MAX)?)?)
         };
-        let text = read().map_err(|e| Error::input(format!("{}: {e}", path.display())))?;
+        let text = if path.is_dir() {
+            let (all, _) = files::collect(path, &Replacements::default())?;
+            all.into_iter().filter_map(|it| Some(it.find.name? + "\n")).collect()
+        } else {
+            read().map_err(|e| Error::input(format!("{}: {e}", path.display())))?
+        };
         Self::parse(&text).map_err(|(number, line)| {
             Error::input_with_hint(
                 format!("{}:{number}: `{}` is no find", path.display(), text::shown(&line)),
@@ -213,13 +290,13 @@ impl Known {
 
     /// Those that are the name of none of these violations.
     pub(super) fn unmatched(&self, all: &[ViolatingRun]) -> Vec<&str> {
-        let is_found = |name: &&str| all.iter().any(|it| it.what() == *name || it.key() == *name);
+        let is_found = |name: &&str| all.iter().any(|it| it.is_named(name));
         self.0.iter().map(String::as_str).filter(|name| !is_found(name)).collect()
     }
 
-    /// Whether a violation is among them. A name without a fault stands for all faults.
+    /// Whether a violation is among them.
     pub(super) fn has(&self, found: &ViolatingRun) -> bool {
-        self.0.contains(found.what()) || self.0.contains(&found.key())
+        self.0.iter().any(|line| found.is_named(line))
     }
 }
 
@@ -280,6 +357,32 @@ mod tests {
         assert_eq!(blamed(15, 35), Some(1), "the worst fault between the two");
         assert_eq!(blamed(15, 50), Some(1), "only the final reads have missed it");
         assert_eq!(blamed(3, 5), None);
+    }
+
+    #[test]
+    fn precise_names_keep_bugs_apart_and_released_names_keep_their_meaning() {
+        let crash = |place: &str| ViolatingRun {
+            symptoms: vec![(format!("processes:{place}"), String::new())],
+            ..found("recovers", "", "kill")
+        };
+        let forgetful = |cause, after| ViolatingRun { forgets: true, ..found("x", cause, after) };
+        let all = [
+            crash("a.py:load"),
+            crash("a.py:load_all"),
+            found("recovers", "", "kill"),
+            forgetful("terms_hold", "first_start"),
+            forgetful("one_vote", "kill"),
+        ];
+        assert_eq!(by_bug(&all).values().map(Vec::len).collect::<Vec<_>>(), [2, 1, 1, 1]);
+        for (line, expected) in [
+            ("processes:a.py:load after kill", [1, 0, 0, 0, 0]),
+            ("recovers after kill", [1, 1, 1, 0, 0]),
+            ("terms_hold after first_start", [0, 0, 0, 1, 0]),
+            ("nothing_stored", [0, 0, 0, 1, 1]),
+        ] {
+            let known = Known::parse(line).expect(line);
+            assert_eq!(all.each_ref().map(|it| u8::from(known.has(it))), expected, "{line}");
+        }
     }
 
     #[test]

@@ -43,6 +43,11 @@ struct Sample {
     running: usize,
 }
 
+/// The number of runs at a time that repeat a find. It is fixed, since rates depend on the load.
+pub(super) fn for_repeats(given: Option<u8>) -> usize {
+    given.map_or_else(|| 2 * default_jobs() + 1, usize::from)
+}
+
 /// The number of runs at a time.
 pub(super) struct Jobs {
     count: usize,

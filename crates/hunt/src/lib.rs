@@ -4,8 +4,10 @@
 //! found here can be repeated without this code.
 //!
 //! ```text
-//! campaign.rs         makes one run after the other, and keeps the violations
+//! campaign.rs         makes one run after the other, and keeps the violations;  campaign/  confirms
+//!                     and retests them;  sources.rs  whether the program has changed
 //! state.rs            what it has done and learnt;  page.rs  the same as a page
+//! symptom.rs          what a run has violated
 //! finds.rs            which violations are one bug, and which are known
 //! jobs.rs             how many runs fit on the host
 //! attempts.rs         gives more time to moves that miss their situation
@@ -17,6 +19,9 @@
 //! script.rs           writes their steps;  step.rs  one of them;  fault.rs  the kinds of faults
 //! situations.rs       what a run has shown
 //! shrink.rs           tries smaller scenarios (reductions.rs, episodes.rs: which ones)
+//! draft.rs            a scenario that is being changed;  race.rs  runs several of them
+//! trigger.rs          what has happened in the rounds that failed
+//! retest/             whether a find is fixed
 //! violation_rate.rs   whether one of them is as good as the last
 //! survivable.rs       which faults a correct system survives
 //! diagram.rs          the messages and calls that led to a violation
@@ -29,6 +34,7 @@
 mod attempts;
 pub mod campaign;
 mod diagram;
+mod draft;
 mod episodes;
 mod fault;
 pub mod finds;
@@ -37,17 +43,22 @@ mod loads;
 pub mod move_choice;
 mod moves;
 mod page;
+mod race;
 mod reductions;
+pub mod retest;
 mod runs;
 mod script;
 pub mod shrink;
 mod situations;
+mod sources;
 mod space;
 mod state;
 mod step;
 pub mod survey;
 mod survivable;
+mod symptom;
 mod target_messages;
+mod trigger;
 mod violation_rate;
 mod yaml;
 

@@ -1,6 +1,6 @@
 //! The page of a hunt: what it has found, reached and tried.
 
-use super::finds::{ViolatingRun, by_bug};
+use super::finds::{ViolatingRun, by_bug, further_symptoms};
 use super::runs::write;
 use super::situations::GOALS;
 use super::state::State;
@@ -34,8 +34,10 @@ pub(super) fn save(state: &State, out: &Path) -> Result<(), Error> {
         None => (*goal, "cannot be seen without a protocol".into(), 0),
     };
     let is_state = |name: &&String| GOALS.iter().all(|(goal, _)| goal != name);
-    let causes: Vec<_> =
-        by_bug(&state.found).iter().map(|(cause, all)| row(cause, all, out)).collect();
+    let mut causes = Vec::new();
+    for (word, runs) in [("", &state.found), ("suspicion: ", &state.suspicions), ("fixed: ", &state.fixed)] {
+        causes.extend(by_bug(runs).iter().map(|(name, all)| row(&format!("{word}{name}"), all, out)));
+    }
     let view = context! {
         adapter => text(&state.cluster["adapter"]),
         facts, class, said,
@@ -61,6 +63,8 @@ fn row(cause: &str, all: &[&ViolatingRun], out: &Path) -> minijinja::Value {
     context! {
         cause,
         detail => raftq_report::headline(&all[0].detail),
+        doubt => all[0].doubt,
+        further => further_symptoms(all[0], all),
         panics => all[0].panics,
         times => all.len(),
         seconds => format!("{:.0}", all[0].seconds),

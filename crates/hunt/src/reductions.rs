@@ -1,49 +1,48 @@
 //! The scenarios that are one step smaller than another, those that save most first.
 
+use super::draft::{Count, Draft, Load, Time, Timed};
 use super::episodes::{self, Written, outline};
-use super::survivable;
-use super::yaml::{self, millis};
-use raftq_core::rules::{Table, duration};
-use raftq_harness::history::shape::text;
+use super::{survivable, yaml};
+use raftq_core::rules::Table;
+use serde::Serialize;
 use serde_json::{Value, json};
 
 /// Each with a description that stays the same while other parts change. All are valid, and none
 /// makes a correct system violate `check`.
-pub(super) fn all(scenario: &Value, check: &str) -> Vec<(String, Value)> {
+pub(super) fn all(scenario: &Draft, check: &str) -> Vec<(String, Draft)> {
     let Some(table) = table_of(scenario) else { return Vec::new() };
     let mut all = Reductions { scenario, table, check, found: Vec::new() };
     all.fewer_episodes();
-    all.without("rules", "name");
+    all.without(&scenario.rules, |it| it.name.as_ref(), |it, rest| it.rules = rest);
     all.fewer_steps();
-    all.without("load", "workload");
+    all.without(&scenario.load, |it| it.workload.as_ref(), |it, rest| it.load = rest);
     // Steps have no times of their own, and those around them cost nothing.
-    let has_steps = !all.table.steps.is_empty();
+    let has_steps = !scenario.steps.is_empty();
     if !has_steps {
         all.earlier();
     }
-    let nodes = number(&scenario["cluster"]["nodes"]).unwrap_or(0);
+    let nodes = scenario.cluster.nodes.as_ref().and_then(Count::get).unwrap_or(0);
     for fewer in [1, 3, 5].into_iter().filter(|it| *it < nodes && !(has_steps && *it == 1)) {
         all.add(format!("with {fewer} of {nodes} nodes"), |it| {
-            it["cluster"]["nodes"] = fewer.into();
+            it.cluster.nodes = Some(Count::of(fewer));
             let gone: Vec<Value> = (fewer + 1..=nodes).map(|i| format!("n{i}").into()).collect();
-            forget(&mut it["rules"], &gone);
+            it.rules.iter_mut().flat_map(|it| it.rest.values_mut()).for_each(|it| forget(it, &gone));
         });
     }
-    all.fewer("rules", "name", "times");
+    all.fewer_activations();
     if has_steps {
         return all.found;
     }
-    all.fewer("load", "workload", "keys");
-    all.fewer("load", "workload", "clients");
+    all.fewer_of_loads("keys", |it| &mut it.keys);
+    all.fewer_of_loads("clients", |it| &mut it.clients);
     all.shorter();
     for unit in [1000, 500, 100] {
-        all.step(format!("with times rounded to {}", text(&millis(unit))), true, |it| {
-            for key in ["at", "for", "every", "after"] {
-                retime(
-                    it,
-                    key,
-                    |ms| if ms <= unit / 2 { ms } else { (ms + unit / 2) / unit * unit },
-                );
+        let round = |ms| if ms <= unit / 2 { ms } else { (ms + unit / 2) / unit * unit };
+        all.step(format!("with times rounded to {}", Time::of(unit).0), true, |it| {
+            for Timed { at, lasts, every, after, .. } in it.rules.iter_mut().chain(&mut it.phases) {
+                for time in [at, lasts, every, after] {
+                    retime(time, round);
+                }
             }
         });
     }
@@ -51,8 +50,8 @@ pub(super) fn all(scenario: &Value, check: &str) -> Vec<(String, Value)> {
 }
 
 /// The rules of a scenario, if it is valid and fits its adapter.
-fn table_of(scenario: &Value) -> Option<Table> {
-    let scenario = yaml::load(scenario).ok()?;
+fn table_of(scenario: &Draft) -> Option<Table> {
+    let scenario = yaml::load(&scenario.json()).ok()?;
     if scenario.loads.is_empty() || scenario.adapter.contains('/') {
         scenario.check_adapter(&scenario.load_adapter().ok()?).ok()?;
     }
@@ -60,32 +59,27 @@ fn table_of(scenario: &Value) -> Option<Table> {
 }
 
 struct Reductions<'s> {
-    scenario: &'s Value,
+    scenario: &'s Draft,
     table: Table,
     check: &'s str,
-    found: Vec<(String, Value)>,
+    found: Vec<(String, Draft)>,
 }
 
 impl Reductions<'_> {
-    fn add(&mut self, what: String, change: impl FnOnce(&mut Value)) {
+    fn add(&mut self, what: String, change: impl FnOnce(&mut Draft)) {
         self.step(what, false, change);
     }
 
     /// With `moves_times`, the change may bring rules closer to each other, or make them longer.
-    fn step(&mut self, what: String, moves_times: bool, change: impl FnOnce(&mut Value)) {
+    fn step(&mut self, what: String, moves_times: bool, change: impl FnOnce(&mut Draft)) {
         let mut changed = self.scenario.clone();
         change(&mut changed);
         if changed == *self.scenario {
             return;
         }
         // Phases without `at` follow each other, so each of them matters.
-        let phases = list(&changed["phases"]);
-        if phases.iter().all(|phase| phase.get("at").is_some()) {
-            let is_used = |phase: &&Value| {
-                list(&changed["rules"]).iter().any(|rule| rule["in"] == phase["name"])
-            };
-            let used: Vec<&Value> = phases.iter().filter(is_used).collect();
-            changed["phases"] = json!((!used.is_empty()).then_some(used));
+        if changed.phases.iter().all(|phase| phase.at.is_some()) {
+            changed.phases.retain(|phase| changed.rules.iter().any(|it| it.phase == phase.name));
         }
         let is_fair =
             |after: Table| survivable::is_kept(self.check, &self.table, &after, moves_times);
@@ -95,60 +89,67 @@ impl Reductions<'_> {
     }
 
     /// Leaves out halves, quarters and so on of a list.
-    fn without(&mut self, key: &str, name: &str) {
-        let all = list(&self.scenario[key]);
+    fn without<T: Clone + Serialize>(
+        &mut self,
+        all: &[T],
+        name: fn(&T) -> Option<&String>,
+        set: fn(&mut Draft, Vec<T>),
+    ) {
         let halve = |size: &usize| (*size > 1).then(|| size.div_ceil(2));
         // Two loads may have the same workload.
-        let is_clear = |one: &Value| all.iter().filter(|it| it[name] == one[name]).count() == 1;
-        let label = |one: &Value| {
-            if is_clear(one) { label(one, name) } else { format!("`{}`", yaml::flow(one)) }
-        };
+        let is_clear = |one: &T| all.iter().filter(|it| name(it) == name(one)).count() == 1;
+        let label = |one: &T| label(name(one).filter(|_| is_clear(one)), one);
         for size in std::iter::successors(Some(all.len().max(1)), halve) {
             for (i, part) in all.chunks(size).enumerate() {
                 let names: Vec<String> = part.iter().map(label).collect();
                 let rest = [&all[..i * size], &all[i * size + part.len()..]].concat();
-                self.add(format!("without {}", names.join(", ")), |it| it[key] = rest.into());
+                self.add(format!("without {}", names.join(", ")), |it| set(it, rest));
             }
         }
     }
 
     fn fewer_episodes(&mut self) {
-        let all = episodes::split(self.scenario);
+        let all = self.scenario.episodes();
         for (i, one) in all.iter().enumerate().filter(|_| all.len() > 1) {
             let rest = [&all[..i], &all[i + 1..]].concat().concat();
-            self.add(format!("without the episode {}", outline(one)), |it| {
-                it["steps"] = episodes::json(&rest);
-            });
+            self.add(format!("without the episode {}", outline(one)), |it| it.steps = rest);
         }
     }
 
     /// Leaves out halves, quarters and so on of the steps.
     fn fewer_steps(&mut self) {
-        let all = episodes::read(self.scenario);
+        let all = &self.scenario.steps;
         let halve = |size: &usize| (*size > 1).then(|| size / 2);
         for size in std::iter::successors(Some((all.len() / 2).max(1)), halve) {
             for first in (0..all.len()).step_by(size).rev() {
                 let gone = first..all.len().min(first + size);
-                let rest = episodes::without(&all, &gone);
+                let rest = episodes::without(all, &gone);
                 // A step can only be expected to commit in the very state that it was written for.
                 if rest.len() < all.len() && !rest.iter().any(Written::expects_commit) {
-                    self.add(format!("without {}", outline(&all[gone])), |it| {
-                        it["steps"] = episodes::json(&rest);
-                    });
+                    self.add(format!("without {}", outline(&all[gone])), |it| it.steps = rest);
                 }
             }
         }
     }
 
-    fn fewer(&mut self, part: &str, name: &str, key: &str) {
-        for (i, one) in list(&self.scenario[part]).iter().enumerate() {
-            let Some(now) = number(&one[key]) else { continue };
-            for fewer in [1, now.div_ceil(2)].into_iter().filter(|fewer| *fewer < now) {
-                self.add(format!("with `{key}: {fewer}` in {}", label(one, name)), |it| {
-                    it[part][i][key] = fewer.into();
-                    if let ("times", 1, Some(rule)) = (key, fewer, it[part][i].as_object_mut()) {
-                        rule.retain(|key, _| !["times", "every"].contains(&key.as_str()));
-                    }
+    fn fewer_activations(&mut self) {
+        for (i, rule) in self.scenario.rules.iter().enumerate() {
+            for fewer in fewer(rule.times.as_ref()) {
+                let what = format!("with `times: {fewer}` in {}", label(rule.name.as_ref(), rule));
+                self.add(what, |it| {
+                    it.rules[i].times = (fewer > 1).then(|| Count::of(fewer));
+                    it.rules[i].every.take_if(|_| fewer == 1);
+                });
+            }
+        }
+    }
+
+    fn fewer_of_loads(&mut self, key: &str, count: fn(&mut Load) -> &mut Option<Count>) {
+        for (i, mut load) in self.scenario.load.iter().cloned().enumerate() {
+            let name = label(load.workload.as_ref(), &load);
+            for fewer in fewer(count(&mut load).as_ref()) {
+                self.add(format!("with `{key}: {fewer}` in {name}"), |it| {
+                    *count(&mut it.load[i]) = Some(Count::of(fewer));
                 });
             }
         }
@@ -156,80 +157,59 @@ impl Reductions<'_> {
 
     /// Removes the time before the first rule, and after the last.
     fn earlier(&mut self) {
-        let (rules, phases) = (list(&self.scenario["rules"]), list(&self.scenario["phases"]));
-        let first =
-            rules.iter().chain(phases).filter_map(|one| time(&one["at"])).min().unwrap_or(0);
-        let has = |rule: &Value, keys: &[&str]| keys.iter().any(|key| !rule[*key].is_null());
-        let some_stay = !rules.iter().all(|rule| has(rule, &["at", "in"]));
-        for start in
-            [500, first / 2].into_iter().filter(|start| *start >= 500 && start + 500 <= first)
-        {
+        let Draft { rules, phases, .. } = self.scenario;
+        let starts = rules.iter().chain(phases).filter_map(|it| it.at.as_ref()?.ms());
+        let first = starts.min().unwrap_or(0);
+        let some_stay = rules.iter().any(|it| it.at.is_none() && it.phase.is_none());
+        for start in [500, first / 2].into_iter().filter(|it| *it >= 500 && it + 500 <= first) {
             self.step(format!("starting at {start}ms"), some_stay, |it| {
-                retime(it, "at", |ms| ms - first + start);
+                for one in it.rules.iter_mut().chain(&mut it.phases) {
+                    retime(&mut one.at, |ms| ms - first + start);
+                }
             });
         }
-        if rules.iter().any(|rule| rule.get("on").is_none()) {
+        if rules.iter().any(|rule| rule.on.is_none()) {
             // Without `lasts`, a rule that has no end gets a default time.
-            let is_endless = !rules.iter().all(|rule| has(rule, &["for", "in"]));
-            self.step("ending with the last rule".into(), is_endless, |it| {
-                it.get_mut("lasts").map(Value::take);
-            });
+            let is_endless = rules.iter().any(|it| it.lasts.is_none() && it.phase.is_none());
+            self.step("ending with the last rule".into(), is_endless, |it| it.lasts = None);
         }
-        for (key, default) in [
-            ("lasts", if rules.is_empty() { 10_000 } else { 0 }),
-            ("settle", 3000),
-            ("warm_up", 1000),
-        ] {
-            let now = time(&self.scenario[key]).unwrap_or(default);
-            for less in
-                [500, now / 2000 * 1000].into_iter().filter(|less| (500..now).contains(less))
-            {
-                self.add(format!("with `{key}: {}`", text(&millis(less))), |it| {
-                    it[key] = millis(less);
-                });
-            }
+        self.shorter_phase("lasts", if rules.is_empty() { 10_000 } else { 0 }, |it| &mut it.lasts);
+        self.shorter_phase("settle", 3000, |it| &mut it.settle);
+        self.shorter_phase("warm_up", 1000, |it| &mut it.warm_up);
+    }
+
+    fn shorter_phase(&mut self, key: &str, default: u64, time: fn(&mut Draft) -> &mut Option<Time>) {
+        let now = time(&mut self.scenario.clone()).as_ref().and_then(Time::ms).unwrap_or(default);
+        for less in [500, now / 2000 * 1000].into_iter().filter(|less| (500..now).contains(less)) {
+            let less = Time::of(less);
+            self.add(format!("with `{key}: {}`", less.0), |it| *time(it) = Some(less));
         }
     }
 
     fn shorter(&mut self) {
-        for (i, rule) in list(&self.scenario["rules"]).iter().enumerate() {
-            if let Some(ms) = time(&rule["for"]).filter(|ms| *ms > 1000) {
-                let half = millis(ms.div_ceil(1000) * 500);
-                self.add(format!("with `for: {}` in {}", text(&half), label(rule, "name")), |it| {
-                    it["rules"][i]["for"] = half;
-                });
+        for (i, rule) in self.scenario.rules.iter().enumerate() {
+            if let Some(ms) = rule.lasts.as_ref().and_then(Time::ms).filter(|ms| *ms > 1000) {
+                let half = Time::of(ms.div_ceil(1000) * 500);
+                let what = format!("with `for: {}` in {}", half.0, label(rule.name.as_ref(), rule));
+                self.add(what, |it| it.rules[i].lasts = Some(half));
             }
         }
     }
 }
 
-fn list(value: &Value) -> &[Value] {
-    value.as_array().map_or(&[], Vec::as_slice)
+fn label(name: Option<&String>, one: &impl Serialize) -> String {
+    format!("`{}`", name.cloned().unwrap_or_else(|| yaml::flow(&json!(one))))
 }
 
-fn label(one: &Value, name: &str) -> String {
-    format!("`{}`", text(one.get(name).unwrap_or(one)))
+/// The numbers that are tried in place of one.
+fn fewer(count: Option<&Count>) -> impl Iterator<Item = u64> + use<> {
+    let now = count.and_then(Count::get).unwrap_or(0);
+    [1, now.div_ceil(2)].into_iter().filter(move |fewer| *fewer < now)
 }
 
-fn number(value: &Value) -> Option<u64> {
-    text(value).parse().ok()
-}
-
-/// In milliseconds; of a range, its middle.
-fn time(value: &Value) -> Option<u64> {
-    let written = value.as_str()?;
-    let (low, high) = written.split_once("..").unwrap_or((written, written));
-    Some(duration(low).ok()?.0.midpoint(duration(high).ok()?.0) / 1_000_000)
-}
-
-/// Changes one time of all rules and phases.
-fn retime(scenario: &mut Value, key: &str, change: impl Fn(u64) -> u64) {
-    for part in ["rules", "phases"] {
-        for one in scenario.get_mut(part).and_then(Value::as_array_mut).into_iter().flatten() {
-            if let Some(ms) = time(&one[key]) {
-                one[key] = millis(change(ms));
-            }
-        }
+fn retime(time: &mut Option<Time>, change: impl Fn(u64) -> u64) {
+    if let Some(ms) = time.as_ref().and_then(Time::ms) {
+        *time = Some(Time::of(change(ms)));
     }
 }
 
@@ -253,7 +233,7 @@ mod tests {
 
     #[test]
     fn only_what_a_violation_needs_is_left() {
-        let mut scenario = json!({
+        let scenario = json!({
             "cluster": { "adapter": "embedded", "nodes": 5 },
             "load": [{ "workload": "set" }, { "workload": "register", "clients": 9, "keys": 4 }],
             "rules": [
@@ -263,11 +243,11 @@ mod tests {
             ],
             "lasts": "60s",
         });
-        let violates = |it: &Value| {
-            list(&it["rules"])
-                .iter()
-                .any(|rule| rule["do"] == "drop" && time(&rule["for"]) > Some(2500))
-                && list(&it["load"]).iter().any(|load| number(&load["clients"]) > Some(1))
+        let mut scenario = Draft::read(&scenario).expect("a scenario");
+        let is_long = |it: &Timed| it.lasts.as_ref().and_then(Time::ms) > Some(2500);
+        let violates = |it: &Draft| {
+            it.rules.iter().any(|rule| rule.action == Some("drop".into()) && is_long(rule))
+                && it.load.iter().any(|load| load.clients.as_ref().and_then(Count::get) > Some(1))
         };
         while let Some((_, next)) =
             all(&scenario, "durable").into_iter().find(|(_, it)| violates(it))
@@ -283,7 +263,7 @@ rules:
   - { between: [n1, [n3]], do: drop, at: 500ms, for: 3s }
 settle: 500ms
 ";
-        assert_eq!(yaml::text(&scenario), expected);
+        assert_eq!(scenario.file(None), expected);
     }
 
     /// The steps that are tried for rules in a cluster of five.
@@ -293,6 +273,7 @@ settle: 500ms
             "load": [{ "workload": "set" }],
             "rules": rules,
         });
+        let scenario = Draft::read(&scenario).expect("a scenario");
         let steps: Vec<_> = all(&scenario, check).into_iter().map(|(what, _)| what).collect();
         assert!(!steps.is_empty(), "{rules} is valid");
         steps

@@ -20,7 +20,7 @@ use raftq_fleet::controller::hunting::{Hunters, Returned};
 use raftq_harness::process::Process;
 use raftq_kernel::process::signals::{SignalPhase, Signals};
 use raftq_results::commands;
-use raftq_results::directory::{RECIPE, RunDirectory, SCENARIO};
+use raftq_results::directory::{RECIPE, RunDirectory, SCENARIO, SUMMARY};
 use raftq_results::facts::Fact;
 use raftq_results::outcome::{BAD_INPUT, ENVIRONMENT};
 use raftq_results::recipe::Recipe;
@@ -49,6 +49,9 @@ const ENDLESS: Duration = Duration::from_secs(10);
 
 /// The copy of a scenario that `raftq run` has refused.
 const REFUSED: &str = "refused.yaml";
+
+/// What precedes the name of a find in the notes of its run.
+pub(super) const FIND_NOTE: &str = "this run shows the find: ";
 
 /// Writes a file whole, or not at all.
 pub(super) fn write(path: &Path, text: &str) -> Result<(), Error> {
@@ -214,11 +217,14 @@ impl<T> Runs<T> {
         Ended { directory, host: Some(host), result }
     }
 
-    /// Ends all runs.
+    /// Has the runs on this host judge what they have so far.
+    pub(super) fn interrupt(&self) {
+        self.running.iter().for_each(|(_, run)| run.ask_to_end());
+    }
+
+    /// Ends all runs on this host, without their results.
     pub(super) fn cancel(&mut self) {
-        for (_, run) in &self.running {
-            run.ask_to_end();
-        }
+        self.interrupt();
         for (_, mut run) in self.running.drain(..) {
             if run.process.wait(CLEANING).is_err() {
                 run.kill();
@@ -360,6 +366,14 @@ impl Ended {
         self.directory.join("run")
     }
 
+    /// As [`Self::keep`], with the name of its find in its summary and its report.
+    pub(super) fn keep_find(&self, to: &Path, name: &str) -> Result<(), Error> {
+        let mut summary = StoredRun::at(&self.run()).summary().map_err(Error::new)?;
+        summary.notes.insert(0, format!("{FIND_NOTE}{name}"));
+        write(&self.run().join(SUMMARY), &summary.json())?;
+        self.keep(to)
+    }
+
     /// Moves that directory to where it stays.
     pub(super) fn keep(&self, to: &Path) -> Result<(), Error> {
         let _ = fs::remove_dir_all(to);
@@ -379,7 +393,7 @@ impl Ended {
 }
 
 /// Writes the report of a run, with the paths of where it is now, and the cause of its violation.
-pub(super) fn write_report(run: &Path) -> Result<(), Error> {
+fn write_report(run: &Path) -> Result<(), Error> {
     let story = raftq_report::read_story(run).map_err(|e| Error::new(e.to_string()))?;
     raftq_report::write(&story, run, None).map_err(|e| Error::new(e.to_string()))?;
     let cause = &story.verdict.cause;

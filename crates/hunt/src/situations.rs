@@ -43,6 +43,17 @@ pub(super) struct Observations {
     pub(super) episodes: Vec<bool>,
     /// When each began, on the run's clock.
     pub(super) begun: Vec<u64>,
+    /// The episodes in which a fault has acted, and the kinds of messages in each.
+    acted: BTreeSet<usize>,
+    messages: BTreeSet<(usize, Kind)>,
+}
+
+impl Observations {
+    /// Whether a fault has acted in an episode, and such a message was read.
+    pub(super) fn has_seen(&self, episode: usize, message: Option<Kind>) -> bool {
+        self.acted.contains(&episode)
+            && message.is_none_or(|kind| self.messages.contains(&(episode, kind)))
+    }
 }
 
 /// What is followed through a run.
@@ -85,6 +96,11 @@ pub(super) fn of(run: &Path, scenario: &Value, timeline: &Timeline) -> Observati
 }
 
 impl Tracker {
+    /// The index of the present episode.
+    fn episode(&self) -> usize {
+        self.shown.episodes.len() - usize::from(!self.is_healed)
+    }
+
     fn reach(&mut self, goal: usize, is_reached: bool) {
         if is_reached && !self.shown.situations.contains(GOALS[goal].0) {
             self.shown.situations.insert(GOALS[goal].0.to_owned());
@@ -96,6 +112,7 @@ impl Tracker {
         let is_refused = message.granted == Some(false);
         let receiver = seen.to.and_then(|node| cluster.nodes.get(usize::from(node.0)));
         self.shown.kinds.insert(message.kind);
+        self.shown.messages.insert((self.episode(), message.kind));
         self.reach(5, is_refused && message.kind == Kind::VoteResponse);
         self.reach(6, is_refused && message.kind == Kind::AppendResponse);
         self.reach(9, seen.entries.first().is_some_and(|entry| Some(entry.at.term) < term));
@@ -105,6 +122,9 @@ impl Tracker {
 
     fn event(&mut self, event: &TimedFact, cluster: &ClusterState) {
         let (at, rule) = (event.run_ns, event.rule.as_str());
+        if matches!(event.fact, Fact::Ended { acted: 1.., .. } | Fact::Done { failed: false, .. }) {
+            self.shown.acted.insert(self.episode());
+        }
         match &event.fact {
             Fact::Active { effect, links, .. } => {
                 if let Some(effect) = effect.filter(|it| it.holds()) {

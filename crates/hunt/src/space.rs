@@ -167,6 +167,12 @@ impl Space {
         Ok(Self { loads: Some(loads), unread, is_quick, ..space })
     }
 
+    /// How long a run may go on after the end of its hunt: for a cluster that does not recover, it
+    /// waits once in its episode, and once or twice at its end.
+    pub(super) fn time_to_finish(&self) -> std::time::Duration {
+        std::time::Duration::from_millis(self.recovery_ms.saturating_mul(4))
+    }
+
     /// All runs read the wire with this protocol.
     pub(super) fn read_with(&mut self, protocol: Protocol) {
         self.has_protocol = !protocol.quirks.has_program;

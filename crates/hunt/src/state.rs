@@ -1,12 +1,15 @@
 //! What a hunt has done and learnt, as it is kept in `hunt.json`.
 
+mod result;
+
+use super::sources::Sources;
 use super::attempts::Reachability;
 use super::fault::Fault;
 use super::finds::{self, Known, ViolatingRun};
 use super::loads::ELECTION_MS;
 use super::move_choice::Chosen;
 use super::moves;
-use super::runs::{first_line, write};
+use super::runs::write;
 use super::situations::{GOALS, Observations};
 use super::space::{Measured, Plan};
 use raftq_common::Error;
@@ -14,8 +17,6 @@ use raftq_control::status::Status;
 use raftq_core::wire::Kind;
 use raftq_harness::clients::Counts;
 use raftq_harness::{input, text};
-use raftq_report::headline;
-use raftq_results::commands::privileged;
 use raftq_results::outcome::{HOLDS, UNDECIDED, VIOLATED};
 use raftq_results::verdict_stored::Summary;
 use serde::{Deserialize, Serialize};
@@ -26,11 +27,17 @@ use std::time::Duration;
 
 /// The file, its version, and its largest size.
 const STATE: &str = "hunt.json";
-const VERSION: u32 = 2;
+const VERSION: u32 = 3;
 const STATE_MAX: u64 = 64 << 20;
 
 /// The result of a run in which a fault acted and all checks hold.
 pub(super) const HELD: &str = "held";
+
+/// The result of a run with a violation that has yet to be confirmed.
+pub(super) const SUSPECTED: &str = "suspected";
+
+/// What the runs count as that were made before the program changed.
+const OUTDATED: &str = "outdated";
 
 /// How many of the latest elections count for the timing.
 const ELECTIONS_MAX: usize = 200;
@@ -59,6 +66,14 @@ pub(super) struct State {
     /// The number of runs with each result.
     pub(super) runs: BTreeMap<String, u64>,
     pub(super) found: Vec<ViolatingRun>,
+    /// Violations that are not confirmed, and those that a change of the program has fixed.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) suspicions: Vec<ViolatingRun>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) fixed: Vec<ViolatingRun>,
+    /// The files of the program.
+    #[serde(skip_serializing_if = "Sources::is_empty")]
+    pub(super) sources: Sources,
     /// Runs that were planned and have no result yet. A hunt that goes on makes them first.
     pub(super) planned: Vec<Plan>,
     /// For each situation, when it was reached first, and in how many runs.
@@ -134,7 +149,7 @@ impl State {
     }
 
     pub(super) fn save(&self, out: &Path) -> Result<(), Error> {
-        if !self.found.is_empty() {
+        if !self.found.is_empty() || out.join(finds::FILE).exists() {
             let line =
                 |(key, all): (String, Vec<&ViolatingRun>)| format!("{key}  # {}", all[0].name);
             let lines =
@@ -178,10 +193,11 @@ impl State {
         for situation in &shown.situations {
             self.situations.entry(situation.clone()).or_insert((self.seconds, 0)).1 += 1;
         }
-        for (moves, came) in plan.moves.iter().zip(&shown.episodes) {
+        for (episode, (moves, came)) in plan.moves.iter().zip(&shown.episodes).enumerate() {
             for name in moves {
+                let is_reached = *came && shown.has_seen(episode, moves::message_of(name));
                 let (made, complete) = self.moves.entry(name.clone()).or_default();
-                (*made, *complete) = (*made + 1, *complete + u64::from(*came));
+                (*made, *complete) = (*made + 1, *complete + u64::from(is_reached));
             }
             self.learn_reach(plan, moves, *came);
         }
@@ -267,12 +283,36 @@ impl State {
 
     /// The number of runs that no known bug has ended.
     fn judged(&self) -> u64 {
-        self.count().saturating_sub((self.found.len() - self.new_finds()) as u64)
+        let outdated = self.runs.get(OUTDATED).copied().unwrap_or(0);
+        let known = self.found.iter().filter(|it| self.known.has(it) && it.run() > outdated);
+        self.count().saturating_sub(outdated + known.count() as u64)
+    }
+
+    /// The program has changed, so the runs so far say nothing about it.
+    pub(super) fn outdate(&mut self) {
+        self.runs = [(OUTDATED.into(), self.count())].into();
+    }
+
+    /// Makes finds of the suspicions with this name.
+    pub(super) fn confirm(&mut self, key: &str) {
+        for mut one in self.suspicions.extract_if(.., |it| it.key() == key) {
+            if let Some(count) = self.runs.get_mut(SUSPECTED).filter(|it| **it > 0) {
+                *count -= 1;
+                *self.runs.entry("violated".into()).or_default() += 1;
+            }
+            one.doubt.clear();
+            self.found.push(one);
+        }
+        self.runs.retain(|_, count| *count > 0);
+    }
+
+    fn has_suspicions(&self) -> bool {
+        self.suspicions.iter().any(|it| !self.known.has(it))
     }
 
     /// A hunt without a new violation holds only if most of these runs did.
     pub(super) fn exit_code(&self) -> u8 {
-        match (self.new_finds() == 0, 2 * self.held() > self.judged()) {
+        match (self.new_finds() == 0, 2 * self.held() > self.judged() && !self.has_suspicions()) {
             (false, _) => VIOLATED,
             (true, true) => HOLDS,
             (true, false) => UNDECIDED,
@@ -293,99 +333,5 @@ impl State {
         let Self { leaders, situations, .. } = self;
         let episodes = self.episodes + more;
         format!("{episodes} episodes, {leaders} changes of leader, {} situations", situations.len())
-    }
-
-    /// Whether the power failures of a bug need a stricter file system than ext4.
-    fn disk_text(&self, all: &[&ViolatingRun]) -> Option<String> {
-        let is_strict =
-            all.iter().map(|found| found.is_strict).min()?.filter(|_| !self.is_in_memory)?;
-        let is_at_start = all.iter().all(|it| Fault::named(&it.after) == Some(Fault::FirstStart));
-        let on_ext4 = if is_at_start { self.first_starts_on_ext4 } else { self.on_ext4 };
-        Some(if is_strict && on_ext4 == 0 {
-            "seen with raftq's strict disk, and not yet tried on ext4".into()
-        } else if is_strict {
-            format!(
-                "seen only with raftq's strict disk, which loses each name that was not synced; \
-                 on ext4 in 0 of {on_ext4} such power failures"
-            )
-        } else {
-            "it needs no stricter file system than ext4".into()
-        })
-    }
-
-    /// The result. `options` name the cluster, if it ran already.
-    pub(super) fn text(&self, out: &Path, options: &[String]) -> String {
-        let mut lines = vec![format!(
-            "\nRuns: {} in {:.0} s, with {}",
-            self.count(),
-            self.seconds,
-            self.effort()
-        )];
-        lines.extend(self.runs.iter().map(|(word, runs)| format!("  {word:9} {runs}")));
-        lines.extend(
-            self.notes
-                .iter()
-                .chain(&self.adjustments)
-                .map(|note| format!("  note      {}", whole_line(note))),
-        );
-        if self.new_finds() == 0 && self.episodes > 0 {
-            let made: Vec<_> = self
-                .moves
-                .iter()
-                .map(|(name, it)| format!("{name} ({} of {})", it.1, it.0))
-                .collect();
-            lines.push(format!("\nMoves that reached their situation: {}", made.join(", ")));
-            let unreached = self.unreached().join("; ");
-            lines.extend((!unreached.is_empty()).then(|| format!("Never reached: {unreached}")));
-            let untested = self.invariants.iter().filter(|it| !it.1).map(|it| it.0.as_str());
-            let untested = whole_line(&untested.collect::<Vec<_>>().join(", "));
-            lines.extend((!untested.is_empty()).then(|| format!("Never tested: {untested}")));
-        }
-        lines.extend(self.reach.unreachable().iter().map(|it| format!("Not reachable: {it}")));
-        let unmatched = whole_line(&self.known.unmatched(&self.found).join(", "));
-        if self.new_finds() > 0 && !unmatched.is_empty() {
-            lines.push(format!("\nIn --known, but the name of no find: {unmatched}"));
-        }
-        if self.exit_code() == UNDECIDED && self.judged() == 0 && self.count() > 0 {
-            lines.push("\nundecided: a known find has ended each run; hunt for longer".into());
-        } else if self.exit_code() == UNDECIDED {
-            let (held, count) = (self.held(), self.judged());
-            lines.push(format!("\nundecided: {held} of {count} runs held; more than half have to"));
-        }
-        for (cause, all) in finds::by_bug(&self.found) {
-            let new = all.iter().find(|found| !self.known.has(found));
-            let (first, times) = (new.unwrap_or(&all[0]), all.len());
-            let word = if new.is_some() { "violated" } else { "known" };
-            let at = out.join(&first.name).display().to_string();
-            lines.push(format!(
-                "\n{word}: {} ({times}x, first after {:.0} s)",
-                first_line(&cause),
-                first.seconds
-            ));
-            lines.push(format!("  {}", whole_line(headline(&first.detail))));
-            lines.extend(first.panics.iter().map(|it| format!("  log       {}", whole_line(it))));
-            lines.extend(
-                (!first.moves.is_empty())
-                    .then(|| format!("  after     {}", first_line(&first.moves.join(", ")))),
-            );
-            lines.push(format!("  checks    {}", first_line(&first.checks)));
-            if all.iter().all(|found| found.run() <= self.earlier) {
-                lines.push(
-                    "  earlier   not seen this time; after a fix, choose another --out".into(),
-                );
-            }
-            lines.extend(self.disk_text(&all).map(|text| format!("  disk      {text}")));
-            lines.push(format!("  report    {at}/report.html"));
-            let again = [&["run".to_owned(), format!("{at}.yaml")], options].concat();
-            lines.push(format!("  again     {}", privileged(&again)));
-            // `raftq shrink` starts clusters of its own.
-            if options.is_empty() {
-                lines.push(format!("  reduce    {}", privileged(&["shrink", &at])));
-            }
-        }
-        let out = out.display();
-        lines.push(format!("\nThe same command goes on with this hunt, which is in {out}"));
-        lines.extend((self.count() > 0).then(|| format!("  page      {out}/hunt.html")));
-        lines.join("\n") + "\n"
     }
 }

@@ -11,6 +11,12 @@ const FALLEN: f64 = 0.25;
 const KEEP: f64 = 2.1;
 const REJECT: f64 = -1.6;
 
+/// The chance with which a bug that is still there may count as fixed.
+const OVERLOOKED: f64 = 0.005;
+
+/// More trials than anybody waits for.
+const TRIALS_MAX: u64 = 1_000_000;
+
 /// The trials of one scenario.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(super) struct Trials {
@@ -62,6 +68,19 @@ pub(super) fn rounds_for(rate: f64) -> u64 {
     (1..40_u8).find(|rounds| (1.0 - rate).powi((*rounds).into()) < 0.08).unwrap_or(40).into()
 }
 
+/// How many trials have to pass before a bug counts as fixed that has `failed` in some `of` them.
+///
+/// Its true rate is unknown, and is taken to have the distribution Beta(failed, of - failed + 1),
+/// on which the lower bound of Clopper and Pearson rests.
+pub(super) fn trials_for_fix((failed, of): (u64, u64)) -> u64 {
+    let mut all_pass = 1.0;
+    let is_enough = |trials: &u64| {
+        all_pass *= (of - failed + trials) as f64 / (of + trials) as f64;
+        all_pass <= OVERLOOKED
+    };
+    (1..TRIALS_MAX).find(is_enough).unwrap_or(TRIALS_MAX)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -80,6 +99,19 @@ mod tests {
             }
         };
         (0..2000).filter(|_| one()).count() as f64 / 2000.0
+    }
+
+    #[test]
+    fn a_bug_seldom_passes_for_fixed_however_lucky_its_measurement_was() {
+        let mut rng = fastrand::Rng::with_seed(1);
+        for rate in [0.02, 0.1, 0.3, 0.6, 0.9] {
+            let mut passes = || {
+                let of = (1..9_999).filter(|_| rng.f64() < rate).nth(4).expect("five failures");
+                (0..trials_for_fix((5, of))).all(|_| rng.f64() >= rate)
+            };
+            assert!((0..4_000).filter(|_| passes()).count() <= 32, "{rate}");
+        }
+        assert_eq!([(5, 5), (5, 15)].map(trials_for_fix), [5, 25]);
     }
 
     #[test]

@@ -6,9 +6,10 @@ use serde_json::{Map, Value};
 use std::path::Path;
 
 /// `*` stands for all other keys.
-const ORDER: &str = "about cluster adapter seed load workload name end let on in node between from \
-                     to via where message do * warm_up phases rules optional_steps steps rounds at \
-                     after until expect within for every times lasts settle checks optional";
+const ORDER: &str = "about find cluster adapter seed load workload name violates end let on in \
+                     node between from to via where message do * warm_up phases rules \
+                     optional_steps steps rounds at after until expect within for every times \
+                     lasts settle checks optional";
 
 pub(super) fn text(scenario: &Value) -> String {
     let mut scenario = scenario.clone();
@@ -16,7 +17,7 @@ pub(super) fn text(scenario: &Value) -> String {
         scenario["load"].take();
     }
     // Steps aim at situations that may not come.
-    if scenario["steps"].is_array() {
+    if scenario["steps"].is_array() && scenario["optional_steps"].is_null() {
         scenario["optional_steps"] = true.into();
     }
     let line = |(key, value): (&String, &Value)| match value {

@@ -71,6 +71,18 @@ pub fn missing(name: &str, why: &str) -> TestSuite {
     suite
 }
 
+/// A suite with a case for each of these results, and its time.
+#[must_use]
+pub fn of_findings(name: &str, all: &[(Finding, Duration)]) -> TestSuite {
+    let mut suite = TestSuite::new(name);
+    let mut cases = Cases { classname: name.to_owned(), seen: HashMap::new() };
+    for (finding, took) in all {
+        suite.add_test_case(cases.of(finding).set_time(*took).clone());
+    }
+    suite.set_time(all.iter().map(|it| it.1).sum());
+    suite
+}
+
 /// A suite for a run that was judged.
 #[must_use]
 pub fn suite(summary: &Summary, made: &Made) -> TestSuite {

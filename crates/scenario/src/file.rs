@@ -17,6 +17,7 @@ pub(super) type Duration = At<Nanos>;
 #[derive(Debug)]
 pub(super) struct ScenarioFile {
     pub(super) about: Option<At<String>>,
+    pub(super) find: Option<crate::find::Find>,
     pub(super) cluster: ClusterFields,
     pub(super) seed: u64,
     pub(super) loads: Vec<Load>,
@@ -41,6 +42,7 @@ pub(super) struct ClusterFields {
     pub(super) group: Option<String>,
     pub(super) optional: Vec<String>,
     pub(super) protocol: Option<raftq_core::wire::Protocol>,
+    pub(super) default_protocol: Option<String>,
     pub(super) nodes: u32,
     pub(super) topology: TopologyWord,
     pub(super) disk: Option<FileSystem>,

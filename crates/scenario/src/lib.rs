@@ -11,6 +11,7 @@
 #![cfg_attr(not(test), warn(clippy::cast_possible_truncation))]
 
 mod file;
+mod find;
 mod limits;
 mod parse;
 mod schema;
@@ -38,6 +39,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 pub use file::{CountedFrom, ElectionLimits, TopologyWord};
+pub use find::Find;
 pub use schema::schema;
 
 /// Limit of nodes that raftq starts: each needs an address, and two cores must carry the network.
@@ -63,6 +65,10 @@ pub struct Scenario {
     pub optional: Vec<String>,
     /// The protocol, in place of the adapter's.
     pub protocol: Option<Protocol>,
+    /// The file with the protocol for an adapter that has none.
+    pub default_protocol: Option<PathBuf>,
+    /// The bug that it shows.
+    pub find: Option<Find>,
     /// How many nodes.
     pub nodes: u32,
     /// Where they run.
@@ -170,6 +176,12 @@ fn read(path: &Path) -> Result<Source, Report> {
     Source::read(path).map_err(|wrong| Report::without_place(vec![wrong]))
 }
 
+/// A file that a scenario names: from the working directory, or else from the scenario's.
+fn near(scenario: &Path, name: &str) -> PathBuf {
+    let both = [PathBuf::from(name), scenario.with_file_name("").join(name)];
+    both.iter().find_map(|path| path.canonicalize().ok()).unwrap_or_else(|| name.into())
+}
+
 /// Whether a text is a scenario and not a rule file: only a scenario has clients or an adapter.
 #[must_use]
 pub fn is_scenario(source: &Source) -> bool {
@@ -220,8 +232,10 @@ impl Scenario {
     /// Loads its adapter.
     pub fn load_adapter(&self) -> raftq_common::Result<Adapter> {
         let adapter = Adapter::load(&self.adapter)?;
-        let protocol = self.protocol.or(adapter.protocol());
-        Ok(adapter.with_protocol(protocol))
+        let own = self.protocol.or(adapter.protocol());
+        let file = self.default_protocol.as_deref().filter(|_| own.is_none());
+        let default = file.map(raftq_core::rules::protocol_in).transpose()?;
+        Ok(adapter.with_protocol(own.or(default)))
     }
 
     /// Refuses a scenario without clients for a system that can have some, and a size of the
@@ -370,6 +384,8 @@ impl Scenario {
             upgrade_to: cluster.upgrade_to,
             group: cluster.group,
             protocol: cluster.protocol,
+            default_protocol: cluster.default_protocol.map(|name| near(path, &name)),
+            find: file.find,
             optional: cluster.optional,
             progress_within: file.progress_within,
             seed: replace.seed.unwrap_or(file.seed),

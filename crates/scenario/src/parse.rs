@@ -23,6 +23,7 @@ use std::sync::LazyLock;
 /// The keys that a scenario has besides those of a rule file.
 const OWN_KEYS: &[&str] = &[
     "about",
+    "find",
     "load",
     "warm_up",
     "lasts",
@@ -46,6 +47,7 @@ const CLUSTER_KEYS: &[&str] = &[
     "args",
     "optional",
     "protocol",
+    "default_protocol",
 ];
 const LOAD_KEYS: &[&str] = &[
     "workload",
@@ -120,6 +122,7 @@ pub(super) fn scenario(reader: &mut Reader<'_>, root: &Node) -> Option<ScenarioF
     let names = |check| checks.contains(&CheckWord::Named(check));
     let file = ScenarioFile {
         about: reader.field(&object, "about", Reader::text),
+        find: reader.field(&object, "find", crate::find::read),
         seed: reader
             .field(&object, "seed", |r, node| r.whole(node, 0, u64::MAX))
             .map_or(0, |seed| seed.value),
@@ -271,6 +274,7 @@ fn cluster(reader: &mut Reader<'_>, node: &Node) -> Option<ClusterFields> {
         upgrade_to: reader.field(&object, "upgrade_to", Reader::text).map(|variant| variant.value),
         group: reader.field(&object, "group", Reader::text).map(|group| group.value),
         optional: reader.field(&object, "optional", Reader::node_names).unwrap_or_default(),
+        default_protocol: reader.field(&object, "default_protocol", Reader::text).map(|it| it.value),
         protocol: reader
             .field(&object, "protocol", raftq_core::rules::read_protocol)
             .map(|it| it.value),

@@ -16,6 +16,7 @@ pub fn schema() -> String {
     let loads = json!({ "oneOf": [load(), { "type": "array", "items": load(), "minItems": 1 }] });
     let keys = [
         key("about", &typed("string"), "A description in one sentence."),
+        key("find", &find(), "The bug that this scenario shows, for `raftq retest`."),
         key("cluster", &cluster(), "The system under test, and its nodes."),
         key("seed", &whole(0), "The seed of all random decisions. Default: 0."),
         key(
@@ -92,6 +93,25 @@ fn fault_keys() -> Vec<Key> {
              each fault wait until the members are back. Default: it only warns.",
         ),
     ]
+}
+
+fn find() -> Value {
+    let (text, list) = (typed("string"), json!({ "type": "array", "items": typed("string") }));
+    let texts = json!({ "oneOf": [text, list] });
+    let mut schema = object([
+        key("name", &text, "Its name in a hunt. Default: the name of the file."),
+        key("violates", &texts, "The invariants or checks whose violation shows the bug."),
+        key("says", &text, "Words that the violation has to contain."),
+        key(
+            "trigger",
+            &texts,
+            "What has to happen in a round for it to be a trial: `STEP acted` for a fault, and \
+             `STEP came` for a wait. Default: each run in which the faults act is a trial.",
+        ),
+        key("failed", &text, "How many trials have shown the bug, such as `3 of 5`."),
+    ]);
+    schema["required"] = json!(["violates"]);
+    schema
 }
 
 fn check_keys() -> Vec<Key> {
@@ -189,6 +209,11 @@ fn cluster() -> Value {
             "protocol",
             &json!({ "type": ["string", "object"] }),
             "The Raft protocol of the nodes: a name, or a description. Default: the adapter's.",
+        ),
+        key(
+            "default_protocol",
+            &typed("string"),
+            "A file with a description, which is read only if the adapter has no `protocol`.",
         ),
         key(
             "topology",

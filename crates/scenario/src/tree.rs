@@ -36,6 +36,7 @@ impl Scenario {
             let key = if tree["nodes"].get(name).is_some() { "nodes" } else { "groups" };
             tree[key][name] = nodes.split(',').collect();
         }
+        tree.as_object_mut().and_then(|all| all.remove("find"));
         tree["seed"] = self.seed.into();
         let topology =
             self.topology.to_possible_value().filter(|_| self.topology != TopologyWord::default());
@@ -51,6 +52,9 @@ impl Scenario {
             "topology": topology.map(|word| word.get_name().to_owned()),
             "args": (!self.args.is_empty()).then_some(&self.args),
         });
+        if let Some(path) = &self.default_protocol {
+            tree["cluster"]["default_protocol"] = path.to_string_lossy().into();
+        }
         tree
     }
 }

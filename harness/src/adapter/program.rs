@@ -25,15 +25,22 @@ pub struct Program {
     /// The first line of its version output, if the adapter defines `version_args`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
+    /// The files that its arguments name, such as a script.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub files: Vec<String>,
 }
 
 impl Adapter {
     /// The binary that these nodes run, with its version.
     pub fn program(&self, nodes: &[NodePlace]) -> Result<Program> {
         if let Some((image, name)) = self.inner.image()?.zip(self.inner.file.node.image.clone()) {
-            return Ok(Program { path: name, version: Some(format!("image {}", &image.id[..12])) });
+            let version = Some(format!("image {}", &image.id[..12]));
+            return Ok(Program { path: name, version, files: Vec::new() });
         }
-        Ok(self.program_at(&self.launch(nodes, 0, &Joining::new(nodes.len()))?.program))
+        let launch = self.launch(nodes, 0, &Joining::new(nodes.len()))?;
+        let named = launch.args.iter().filter_map(|arg| std::fs::canonicalize(arg).ok());
+        let files = named.filter(|it| it.is_file()).map(|it| it.display().to_string()).collect();
+        Ok(Program { files, ..self.program_at(&launch.program) })
     }
 
     /// Asks the binary at this path for its version.
@@ -46,7 +53,7 @@ impl Adapter {
         command.args(args).envs(env.filter_map(|(name, it)| Some((name, fill(&it.0)?))));
         let run = || command::run(command, None, directory.as_deref(), LIMIT);
         let raw = (!args.is_empty()).then(run).and_then(std::result::Result::ok);
-        Program { path: path.display().to_string(), version: raw.as_ref().and_then(version) }
+        Program { path: path.display().to_string(), version: raw.as_ref().and_then(version), files: Vec::new() }
     }
 
     /// If the binary is older than the adapter's `min_version`, says so, with a way out.

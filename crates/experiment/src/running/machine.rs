@@ -30,7 +30,7 @@ impl Machine for ForeignNode {
     }
 
     fn program(&self) -> Result<Program> {
-        Ok(Program { path: self.origin.clone(), version: None })
+        Ok(Program { path: self.origin.clone(), ..Program::default() })
     }
 
     fn act(&mut self, action: &NodeAction) -> Result<Option<String>> {

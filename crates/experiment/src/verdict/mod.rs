@@ -33,6 +33,8 @@ use raftq_results::gap::{Gap, Missing};
 use raftq_results::outcome::Outcome;
 use raftq_results::run_record::{Checked, RunRecord};
 use raftq_results::sampler::Reported;
+use liveness::doubts::Recorded;
+use raftq_results::stored_run::StoredRun;
 use raftq_results::timeline::Timeline;
 use raftq_results::verdicts::CheckVerdict;
 
@@ -255,12 +257,31 @@ impl Recording<'_> {
         }
     }
 
+    /// Makes a violation undecided if the run shows another cause for a time without writes.
+    fn doubted(
+        &self,
+        (verdict, detail): (CheckVerdict, String),
+        window: Option<(u64, u64)>,
+    ) -> (CheckVerdict, String) {
+        let Self { run, found, start, .. } = self;
+        let doubt = window.filter(|_| verdict == CheckVerdict::Violated).and_then(|window| {
+            let (files, nodes) = (StoredRun::at(&run.directory), run.scenario.nodes as usize);
+            let host = found.host.within(window.0, window.1);
+            Recorded::read(files, nodes, start.0).doubt(window, &found.availability.samples, &host)
+        });
+        match doubt {
+            Some(why) => (CheckVerdict::Undecided, format!("{detail}, but {why}")),
+            None => (verdict, detail),
+        }
+    }
+
     /// The checks of how soon the cluster did something.
     fn liveness(&self, network: &Outcome) -> Vec<Checked> {
         let Self { run, found, start, .. } = self;
         let (scenario, mut all) = (&run.scenario, Vec::new());
         if run.wants(CheckName::Recovers) {
-            all.push(Checked::new(CheckName::Recovers, liveness::recovers(found)));
+            let recovers = self.doubted(liveness::recovers(found), liveness::recovery_window(found));
+            all.push(Checked::new(CheckName::Recovers, recovers));
         }
         all.extend(found.rejoined.as_ref().map(|it| it.checked(found.replicas.as_ref())));
         if run.wants(CheckName::Available) {
@@ -271,9 +292,10 @@ impl Recording<'_> {
             let progress = liveness::progress(found, within.0, found.faults_ns.1);
             all.push(Checked::new(CheckName::Progress, progress));
         }
-        all.extend(
-            liveness::expected(found, *start).map(|it| Checked::new(CheckName::Progress, it)),
-        );
+        if let Some(expected) = liveness::expected(found, *start) {
+            let expected = self.doubted(expected, liveness::expected_window(found, *start));
+            all.push(Checked::new(CheckName::Progress, expected));
+        }
         if let Some(limits) = scenario.elections {
             let (wire, group) = (network.wire.as_ref(), scenario.group.as_deref());
             let elections = elections::check(limits, found, wire, group, *start);

@@ -97,6 +97,11 @@ impl Move {
     }
 }
 
+/// The message without which a move has not reached its situation.
+pub(super) fn message_of(name: &str) -> Option<Kind> {
+    Kind::ALL.into_iter().find(|kind| name.split(' ').any(|word| word == kind.word()))
+}
+
 /// All moves.
 pub(super) fn all() -> Vec<Move> {
     let mut all = vec![

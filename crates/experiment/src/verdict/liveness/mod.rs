@@ -5,6 +5,8 @@
 //! ([`raftq_harness::starvation`]). A delay that the host can explain is undecided, a longer one is
 //! a violation. See `docs/checks.md`.
 
+pub(super) mod doubts;
+
 use super::{Findings, Recovery};
 use crate::partitions::Partition;
 use crate::starved_host::weigh;
@@ -43,6 +45,19 @@ pub(super) fn recovers(found: &Findings) -> (CheckVerdict, String) {
         ),
         Some(recovery) => recovered(recovery, &found.availability.samples, &found.host),
     }
+}
+
+/// The time in which `recovers` has waited for writes.
+pub(super) fn recovery_window(found: &Findings) -> Option<(u64, u64)> {
+    let recovery = found.recovery.filter(|_| !found.is_dead)?;
+    let from = recovery.healed_ns + recovery.paused_ns;
+    Some(recovery.unsteady_ns.unwrap_or((from, from.saturating_add(recovery.limit_ns))))
+}
+
+/// The same for an expected commit that did not come.
+pub(super) fn expected_window(found: &Findings, start: Nanos) -> Option<(u64, u64)> {
+    let missing = found.expected.iter().filter(|it| !it.came).max_by_key(|it| it.took)?;
+    Some(((start + missing.to).saturating_sub(missing.took).0, (start + missing.to).0))
 }
 
 fn recovered(recovery: Recovery, samples: &[Sample], host: &LoadHistory) -> (CheckVerdict, String) {

@@ -1,6 +1,10 @@
 //! Tests the verdicts on recorded writes and thread sleeps.
 
+use super::doubts::{Commit, Recorded};
 use super::*;
+use raftq_harness::starvation::Starved;
+use raftq_results::facts::{Fact, NodeState};
+use raftq_results::stored_run::TimedFact;
 use raftq_harness::clients::{Baseline, Pauses};
 use std::time::Duration;
 
@@ -225,4 +229,49 @@ fn a_cluster_that_keeps_its_limits_holds_on_a_starved_host() {
     let host = busy(100, 0, 9);
     assert_eq!(available(&seen(vec![]), &host, (2 * S, 5 * S)).0, CheckVerdict::Holds);
     assert_eq!(recovers(&found(recovery(Some(S), None), host)).0, CheckVerdict::Holds);
+}
+
+fn fact(at: u64, node: &str, fact: Fact) -> TimedFact {
+    let (rule, what) = Default::default();
+    TimedFact { run_ns: at * S, rule, what, nodes: vec![node.into()], fact }
+}
+
+const WINDOW: (u64, u64) = (30 * S, 40 * S);
+
+#[test]
+fn writes_have_to_succeed_until_the_first_fault() {
+    let facts = vec![fact(20, "", Fact::active(Vec::new()))];
+    let run = Recorded { facts, nodes: 3, ..Recorded::default() };
+    let doubts = |works_until| {
+        let sample = |at| Sample { sent: at * S, known: at * S, node: 0, ok: at < works_until };
+        run.doubt(WINDOW, &(0..40).map(sample).collect::<Vec<_>>(), &Starved::default()).is_some()
+    };
+    assert_eq!([0, 2, 19, 25].map(doubts), [true, true, false, false]);
+}
+
+#[test]
+fn commits_are_progress_unless_they_are_old_or_those_of_ever_new_leaders() {
+    let doubts = |of: fn(u64) -> (u64, u64)| {
+        let commit = |at| Commit { at: at * S, term: of(at).0, index: of(at).1 };
+        let run = Recorded { commits: (0..50).map(commit).collect(), ..Recorded::default() };
+        run.doubt(WINDOW, &[], &Starved::default()).is_some()
+    };
+    assert!(doubts(|at| (1, 10 * at)));
+    assert!(!doubts(|at| (1, 10 * at.min(32))));
+    assert!(!doubts(|at| (at, at)));
+    assert!(!doubts(|at| (1, if at % 2 == 0 { 900 } else { 10 * at })), "one node catches up");
+}
+
+#[test]
+fn a_majority_that_is_still_starting_is_not_blamed_unless_it_hangs() {
+    let doubts = |nodes: &[&str], up: Option<u64>, pressure_ns| {
+        let state = |at, node, state| fact(at, node, Fact::State { state, how: String::new() });
+        let mut facts: Vec<_> = nodes.iter().map(|it| state(30, it, NodeState::Starting)).collect();
+        facts.extend(nodes.iter().filter_map(|it| Some(state(up?, it, NodeState::Up))));
+        let host = Starved { of_ns: S, pressure_ns, ..Starved::default() };
+        Recorded { facts, nodes: 3, commits: Vec::new() }.doubt(WINDOW, &[], &host).is_some()
+    };
+    assert!(doubts(&["n1", "n2"], Some(50), None) && doubts(&["n1", "n2"], None, Some(S)));
+    assert!(!doubts(&["n1", "n2"], None, None) && !doubts(&["n1", "n2"], Some(31), Some(S)));
+    assert!(!doubts(&["n1"], Some(50), None));
 }

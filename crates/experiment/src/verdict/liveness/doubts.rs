@@ -1,0 +1,109 @@
+//! Why a time without writes may not be the fault of the system, by the run's events and messages.
+
+use raftq_core::observe::adopted_term;
+use raftq_harness::clients::Sample;
+use raftq_harness::starvation::Starved;
+use raftq_results::facts::{Fact, NodeState};
+use raftq_results::stored_run::{StoredRun, TimedFact};
+use std::collections::BTreeMap;
+
+/// So long without a write before the first fault, in ns, the cluster did not work.
+const BASELINE_GAP: u64 = 3_000_000_000;
+
+/// A leader that commits so many entries makes progress. It writes one or two by itself.
+const COMMITS_MIN: u64 = 5;
+
+/// A commit index that a leader has sent.
+#[derive(Clone, Copy)]
+pub(super) struct Commit {
+    pub(super) at: u64,
+    pub(super) term: u64,
+    pub(super) index: u64,
+}
+
+/// What a run has recorded. Times are on its clock.
+#[derive(Default)]
+pub(in crate::verdict) struct Recorded {
+    pub(super) facts: Vec<TimedFact>,
+    pub(super) commits: Vec<Commit>,
+    pub(super) nodes: usize,
+}
+
+impl Recorded {
+    /// Reads the files of a run whose rules began at this time.
+    pub(in crate::verdict) fn read(run: StoredRun<'_>, nodes: usize, rules_start: u64) -> Self {
+        let mut commits = Vec::new();
+        if let Ok(file) = run.messages() {
+            let start = rules_start.saturating_sub(file.header().lead_ns);
+            let mut cluster = file.header().cluster();
+            commits.extend(file.valid_events().filter_map(|event| {
+                let seen = cluster.see(&event).filter(|it| it.message.kind.is_leaders())?;
+                let (term, index) = adopted_term(&seen.message).zip(seen.message.commit)?;
+                Some(Commit { at: start.saturating_add(seen.at.0), term, index })
+            }));
+        }
+        Self { facts: run.facts().collect(), commits, nodes }
+    }
+
+    /// The doubt about a time in which a write had to succeed.
+    pub(in crate::verdict) fn doubt(
+        &self,
+        window: (u64, u64),
+        samples: &[Sample],
+        host: &Starved,
+    ) -> Option<String> {
+        self.failed_baseline(window.0, samples)
+            .or_else(|| self.progress(window))
+            .or_else(|| self.starting(window, host))
+    }
+
+    fn failed_baseline(&self, until: u64, samples: &[Sample]) -> Option<String> {
+        let is_fault = |it: &&TimedFact| matches!(it.fact, Fact::Active { .. } | Fact::Ordered { .. });
+        let first_fault = self.facts.iter().find(is_fault)?.run_ns;
+        let successes = samples.iter().filter(|it| it.ok && it.known < until);
+        let last = successes.map(|it| it.known).max().unwrap_or(0);
+        let failures = samples.iter().filter(|it| !it.ok && it.sent >= last);
+        let gap = first_fault.checked_sub(failures.map(|it| it.sent).min()?)?;
+        (gap >= BASELINE_GAP).then(|| {
+            let gap = super::seconds(gap);
+            format!("none had succeeded in the {gap:.1} s before the first fault; lighten the load")
+        })
+    }
+
+    /// Only the second half counts: in the first, a leader may commit what had been waiting.
+    fn progress(&self, (from, to): (u64, u64)) -> Option<String> {
+        let (mut highest, mut terms) = (0, BTreeMap::<u64, (u64, u64)>::new());
+        for commit in self.commits.iter().filter(|it| it.at <= to) {
+            // A follower that is behind gets a lower index.
+            highest = commit.index.max(highest);
+            if commit.at >= from.midpoint(to) {
+                terms.entry(commit.term).or_insert((highest, highest)).1 = highest;
+            }
+        }
+        let (first, last) = terms.into_values().find(|it| it.1 - it.0 >= COMMITS_MIN)?;
+        Some(format!(
+            "the leader raised its commit index from {first} to {last} meanwhile; lower the `rate` \
+             of the load"
+        ))
+    }
+
+    /// A node that never comes up is to blame, unless the CPUs were full.
+    fn starting(&self, (from, to): (u64, u64), host: &Starved) -> Option<String> {
+        let states_at = |time: u64| -> BTreeMap<&String, NodeState> {
+            let earlier = self.facts.iter().filter(|it| it.run_ns <= time);
+            let states = earlier.filter_map(|it| match it.fact {
+                Fact::State { state, .. } => Some((it.nodes.first()?, state)),
+                _ => None,
+            });
+            states.collect()
+        };
+        let (then, last) = (states_at(from.midpoint(to)), states_at(u64::MAX));
+        let is_slow = |node: &&&String| {
+            then[*node] == NodeState::Starting && (last[*node] == NodeState::Up || host.is_full())
+        };
+        let slow: Vec<&str> = then.keys().filter(is_slow).map(|it| it.as_str()).collect();
+        (!slow.is_empty() && 2 * slow.len() >= self.nodes).then(|| {
+            format!("{} had not finished starting; raise `recovers_within`", slow.join(" and "))
+        })
+    }
+}

@@ -1,0 +1,106 @@
+//! Runs several scenarios side by side, until one of them has shown a violation often enough.
+
+use super::draft::Draft;
+use super::runs::{Ended, Runs, first_line};
+use super::symptom::Symptom;
+use super::trigger::{self, Sample};
+use super::violation_rate::Trials;
+use raftq_common::Error;
+use raftq_common::clock::{Deadline, interrupted};
+use raftq_control::status::Status;
+use std::collections::BTreeMap;
+
+/// A scenario, and what its runs have shown.
+pub(super) struct Series {
+    pub(super) scenario: Draft,
+    pub(super) trials: Trials,
+    pub(super) sample: Sample,
+    /// Its last run with the violation.
+    pub(super) evidence: Option<Ended>,
+    /// Whether it is good enough, once that is decided.
+    pub(super) is_good: Option<bool>,
+    started: u64,
+    /// Violated runs end sooner, so results count in the order of their starts.
+    waiting: BTreeMap<u64, Ended>,
+}
+
+impl Series {
+    pub(super) fn new(scenario: Draft) -> Self {
+        let (trials, sample, waiting) = Default::default();
+        Self { scenario, trials, sample, evidence: None, is_good: None, started: 0, waiting }
+    }
+}
+
+/// The runs that look for one violation.
+pub(super) struct Race<'s> {
+    pub(super) runs: Runs<(usize, u64)>,
+    pub(super) status: &'s mut Status,
+    /// The name of the violation.
+    pub(super) wanted: String,
+    pub(super) jobs: usize,
+    /// The most runs of a scenario.
+    pub(super) runs_max: u64,
+    /// Why the last run without a result had none.
+    pub(super) failure: Option<Error>,
+    /// How many runs were started. Each has another seed.
+    pub(super) started: u64,
+}
+
+impl Race<'_> {
+    /// Runs until `decide` finds one series good, or all bad. Earlier ones run first.
+    pub(super) fn run(
+        &mut self,
+        all: &mut [Series],
+        deadline: Option<Deadline>,
+        decide: impl Fn(&Trials) -> Option<bool>,
+    ) -> Result<(), Error> {
+        let is_over = || interrupted() || deadline.is_some_and(|it| it.passed());
+        while !is_over() && all.iter().all(|it| it.is_good != Some(true)) {
+            self.fill(all)?;
+            if !self.runs.is_active() || all.iter().all(|it| it.is_good.is_some()) {
+                break;
+            }
+            let Some(((index, number), ended)) = self.runs.poll() else { continue };
+            let series = &mut all[index];
+            series.waiting.insert(number, ended);
+            while series.is_good.is_none()
+                && let Some(ended) = series.waiting.remove(&series.trials.runs)
+            {
+                self.count(series, ended);
+                series.is_good = decide(&series.trials);
+            }
+        }
+        self.runs.cancel();
+        Ok(())
+    }
+
+    fn fill(&mut self, all: &mut [Series]) -> Result<(), Error> {
+        while self.runs.count() < self.jobs {
+            let open = all.iter_mut().enumerate();
+            let open = open.filter(|(_, it)| it.is_good.is_none() && it.started < self.runs_max);
+            // One that has not shown the violation in its first run waits for the others.
+            let rank = |it: &Series| it.started - it.trials.violated;
+            let Some((index, series)) = open.min_by_key(|(_, it)| rank(it)) else { break };
+            // Steps draw their nodes, and the result must not depend on one draw.
+            let seeded = series.scenario.with_seed(self.started);
+            let scenario = if seeded.steps.is_empty() { &series.scenario } else { &seeded };
+            self.runs.start((index, series.started), &scenario.json())?;
+            (series.started, self.started) = (series.started + 1, self.started + 1);
+        }
+        Ok(())
+    }
+
+    fn count(&mut self, series: &mut Series, ended: Ended) {
+        if let Err(error) = &ended.result {
+            self.status.say(&format!("a run has no result: {}", first_line(&error.to_string())));
+            self.failure = Some(error.clone());
+        }
+        let symptom = ended.result.iter().flat_map(Symptom::all).find(|it| it.name == self.wanted);
+        let rounds = trigger::rounds(&ended.run(), symptom.as_ref().and_then(|it| it.at));
+        series.trials.add(rounds.len() as u64, symptom.is_some());
+        series.sample.add(rounds, symptom.is_some());
+        if symptom.is_some() {
+            series.evidence = Some(ended);
+        }
+    }
+}

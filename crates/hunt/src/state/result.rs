@@ -1,0 +1,122 @@
+//! The result of a hunt, as it is printed.
+
+use super::{State, whole_line};
+use crate::fault::Fault;
+use crate::finds::{self, ViolatingRun};
+use crate::runs::first_line;
+use raftq_report::headline;
+use raftq_results::commands::privileged;
+use raftq_results::outcome::UNDECIDED;
+use std::path::Path;
+
+impl State {
+    /// Whether the power failures of a bug need a stricter file system than ext4.
+    fn disk_text(&self, all: &[&ViolatingRun]) -> Option<String> {
+        let is_strict =
+            all.iter().map(|found| found.is_strict).min()?.filter(|_| !self.is_in_memory)?;
+        let is_at_start = all.iter().all(|it| Fault::named(&it.after) == Some(Fault::FirstStart));
+        let on_ext4 = if is_at_start { self.first_starts_on_ext4 } else { self.on_ext4 };
+        Some(if is_strict && on_ext4 == 0 {
+            "seen with raftq's strict disk, and not yet tried on ext4".into()
+        } else if is_strict {
+            format!(
+                "seen only with raftq's strict disk, which loses each name that was not synced; \
+                 on ext4 in 0 of {on_ext4} such power failures"
+            )
+        } else {
+            "it needs no stricter file system than ext4".into()
+        })
+    }
+
+    /// The result. `options` name the cluster, if it ran already.
+    pub(crate) fn text(&self, out: &Path, options: &[String]) -> String {
+        let mut lines = vec![format!(
+            "\nRuns: {} in {:.0} s, with {}",
+            self.count(),
+            self.seconds,
+            self.effort()
+        )];
+        lines.extend(self.runs.iter().map(|(word, runs)| format!("  {word:9} {runs}")));
+        lines.extend(
+            self.notes
+                .iter()
+                .chain(&self.adjustments)
+                .map(|note| format!("  note      {}", whole_line(note))),
+        );
+        if self.new_finds() == 0 && self.episodes > 0 {
+            let made: Vec<_> = self
+                .moves
+                .iter()
+                .map(|(name, it)| format!("{name} ({} of {})", it.1, it.0))
+                .collect();
+            lines.push(format!("\nMoves that reached their situation: {}", made.join(", ")));
+            let unreached = self.unreached().join("; ");
+            lines.extend((!unreached.is_empty()).then(|| format!("Never reached: {unreached}")));
+            let untested = self.invariants.iter().filter(|it| !it.1).map(|it| it.0.as_str());
+            let untested = whole_line(&untested.collect::<Vec<_>>().join(", "));
+            lines.extend((!untested.is_empty()).then(|| format!("Never tested: {untested}")));
+        }
+        lines.extend(self.reach.unreachable().iter().map(|it| format!("Not reachable: {it}")));
+        let unmatched = whole_line(&self.known.unmatched(&self.found).join(", "));
+        if self.new_finds() > 0 && !unmatched.is_empty() {
+            lines.push(format!("\nIn --known, but the name of no find: {unmatched}"));
+        }
+        if self.exit_code() == UNDECIDED && self.has_suspicions() {
+            lines.push("\nundecided: a suspicion is neither confirmed nor ruled out".into());
+        } else if self.exit_code() == UNDECIDED && self.judged() == 0 && !self.found.is_empty() {
+            lines.push("\nundecided: a known find has ended each run; hunt for longer".into());
+        } else if self.exit_code() == UNDECIDED {
+            let (held, count) = (self.held(), self.judged());
+            lines.push(format!("\nundecided: {held} of {count} runs held; more than half have to"));
+        }
+        for (name, all) in finds::by_bug(&self.fixed) {
+            lines.push(format!("\nfixed: {}\n  {}", first_line(&name), whole_line(&all[0].doubt)));
+        }
+        for (word, runs) in [("suspicion", &self.suspicions), ("violated", &self.found)] {
+            for (name, all) in finds::by_bug(runs) {
+                lines.extend(self.find_text((word, &name), &all, out, options));
+            }
+        }
+        let out = out.display();
+        lines.push(format!("\nThe same command goes on with this hunt, which is in {out}"));
+        lines.extend((self.count() > 0).then(|| format!("  page      {out}/hunt.html")));
+        lines.join("\n") + "\n"
+    }
+
+    /// The lines about one find, of which these are the runs.
+    fn find_text(
+        &self,
+        (word, name): (&str, &str),
+        all: &[&ViolatingRun],
+        out: &Path,
+        options: &[String],
+    ) -> Vec<String> {
+        let new = all.iter().find(|found| !self.known.has(found));
+        let (first, times) = (new.unwrap_or(&all[0]), all.len());
+        let (word, name) = (if new.is_some() { word } else { "known" }, first_line(name));
+        let at = out.join(&first.name).display().to_string();
+        let mut lines = vec![
+            format!("\n{word}: {name} ({times}x, first after {:.0} s)", first.seconds),
+            format!("  {}", whole_line(headline(&first.detail))),
+        ];
+        let mut add = |label: &str, text: &str| {
+            lines.extend((!text.is_empty()).then(|| format!("  {label:9} {}", whole_line(text))));
+        };
+        add("doubt", &first.doubt);
+        first.panics.iter().for_each(|it| add("log", it));
+        add("after", &first.moves.join(", "));
+        add("checks", &first.checks);
+        finds::further_symptoms(first, all).iter().for_each(|it| add("also", it));
+        if all.iter().all(|found| found.run() <= self.earlier) {
+            add("earlier", "found before the hunt was resumed");
+        }
+        add("disk", &self.disk_text(all).unwrap_or_default());
+        add("report", &format!("{at}/report.html"));
+        add("again", &privileged(&[&["run".to_owned(), format!("{at}.yaml")], options].concat()));
+        // `raftq shrink` starts clusters of its own.
+        if options.is_empty() {
+            add("reduce", &privileged(&["shrink", &at]));
+        }
+        lines
+    }
+}

@@ -1,0 +1,108 @@
+//! What a run has violated, as precisely as it shows that: an invariant, an anomaly, the place of a
+//! panic, or else a check.
+
+use super::runs::violated;
+use raftq_common::check::CheckName;
+use raftq_common::time::Nanos;
+use raftq_harness::check::{Evidence, Verdict};
+use raftq_report::cause::time_of;
+use raftq_results::verdict_stored::{Finding, Summary};
+use raftq_results::verdicts::CheckVerdict;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// One violation of a run.
+#[derive(Clone, Debug)]
+pub(super) struct Symptom {
+    /// One word, such as `keeps_entries`, `serializable:g1a` or `processes:server.py:apply`.
+    pub(super) name: String,
+    pub(super) check: String,
+    pub(super) detail: String,
+    /// When it was seen on the run's clock, if that is known.
+    pub(super) at: Option<u64>,
+}
+
+/// A check or a name as one word.
+pub(super) fn word(text: &str) -> String {
+    text.trim().to_lowercase().replace(|c: char| c.is_whitespace() || c == '#', "-")
+}
+
+/// Whether a name is `wanted`, or a more precise form of it.
+pub(super) fn is_within(name: &str, wanted: &str) -> bool {
+    name.strip_prefix(&word(wanted)).is_some_and(|rest| rest.is_empty() || rest.starts_with(':'))
+}
+
+impl Symptom {
+    /// All of a run, the likeliest cause of the others first: messages show a bug before clients
+    /// do, and a node that has exited explains why the cluster is stuck.
+    pub(super) fn all(summary: &Summary) -> Vec<Self> {
+        let start = summary.timeline.rules_start_ns.unwrap_or_default() as f64 / 1e9;
+        let alarms = summary.network.wire.iter().flat_map(|wire| &wire.alarms);
+        let invariants = CheckName::Invariants.word();
+        let counts = violated(summary).any(|it| it.check == invariants);
+        let of_wire = alarms.filter(|_| counts).map(|alarm| Self {
+            name: alarm.invariant.word().into(),
+            check: invariants.into(),
+            detail: alarm.said.clone(),
+            at: Some(Duration::try_from_secs_f64(start + alarm.at_s).map_or(0, |it| Nanos::from(it).0)),
+        });
+        let mut all: Vec<Self> = of_wire.collect();
+        let has_alarms = !all.is_empty();
+        let others = violated(summary).filter(|it| !has_alarms || it.check != invariants);
+        all.extend(others.map(|finding| Self::of_check(summary, finding)));
+        // Only a panic with a place is more precise than the checks of the data.
+        let is_panic = |it: &Self| it.name.starts_with("processes:");
+        all.sort_by_key(|it| (it.check != invariants, !is_panic(it), it.is_about_time()));
+        let mut names = BTreeSet::new();
+        all.retain(|it| names.insert(it.name.clone()));
+        all
+    }
+
+    fn of_check(summary: &Summary, Finding { check, detail, .. }: &Finding) -> Self {
+        let precise = if check == CheckName::Processes.word() {
+            let node = detail.split(' ').next();
+            let mut own = summary.panics.iter().filter(|it| Some(it.node.as_str()) == node);
+            own.find_map(raftq_harness::cluster::Panic::place)
+        } else {
+            // Which operation meets a wrong state first is a matter of chance.
+            let is_function = |it: &str| it.bytes().all(|b| b.is_ascii_lowercase() || b == b'_');
+            let anomaly = evidence_of(summary, check).map(|it| it.anomaly.clone());
+            anomaly.filter(|it| !it.is_empty() && !is_function(it))
+        };
+        let name = word(&precise.map_or(check.clone(), |it| format!("{check}:{it}")));
+        Self { name, check: check.clone(), detail: detail.clone(), at: time_of(summary, check) }
+    }
+
+    /// Whether a user who names this invariant or check means it.
+    pub(super) fn is(&self, wanted: &str) -> bool {
+        is_within(&self.name, wanted) || word(&self.check) == word(wanted)
+    }
+
+    /// Whether a busy host could have caused it.
+    pub(super) fn is_about_time(&self) -> bool {
+        serde_json::from_value(self.check.as_str().into()).is_ok_and(CheckName::is_about_time)
+    }
+}
+
+/// What a run says of an invariant or a check. `None` if it has not made that check.
+pub(super) fn holds(summary: &Summary, wanted: &str) -> Option<bool> {
+    let wanted = word(wanted.split(':').next().unwrap_or_default());
+    let invariants = summary.network.wire.iter().flat_map(|wire| &wire.invariants);
+    let invariants = invariants.map(|it| (it.invariant.word(), it.verdict));
+    let checks = summary.findings.iter().map(|it| (it.check.as_str(), it.verdict));
+    let made = invariants.chain(checks).filter(|it| it.1 != CheckVerdict::NotMade);
+    let all = made.filter(|it| word(it.0) == wanted).map(|it| it.1 == CheckVerdict::Holds);
+    // These are listed only if they are violated.
+    let is_silent = [CheckName::Processes, CheckName::Data].iter().any(|it| it.word() == wanted)
+        || (wanted == CheckName::Invariants.word() && summary.network.wire.is_none());
+    all.min().or(is_silent.then_some(true))
+}
+
+/// The operations that prove a violation of a history.
+pub(super) fn evidence_of<'s>(summary: &'s Summary, check: &str) -> Option<&'s Evidence> {
+    let mut checks = summary.histories.iter().flat_map(|(_, judged)| &judged.checks);
+    checks.find_map(|it| match &it.verdict {
+        Verdict::Violated { evidence } if it.name.word() == check => Some(evidence),
+        _ => None,
+    })
+}

@@ -1,0 +1,80 @@
+//! From a find to its fix: suspicions, `raftq retest`, and a hunt that goes on after a change.
+
+use crate::hunt::must_say;
+use raftq_testkit::experiment::root;
+use std::fs;
+use std::path::Path;
+use tempfile::TempDir;
+
+/// The example server, as an author has it.
+fn project() -> TempDir {
+    let directory = tempfile::tempdir().expect("a directory");
+    for name in ["server.py", "adapter.yaml"] {
+        let from = root().join("examples/own-raft").join(name);
+        fs::copy(from, directory.path().join(name)).expect("a copy");
+    }
+    directory
+}
+
+fn edit(path: &Path, old: &str, new: &str) {
+    let text = fs::read_to_string(path).expect("a file");
+    assert!(text.contains(old), "{old} is not in\n{text}");
+    fs::write(path, text.replace(old, new)).expect("a file");
+}
+
+const START: &str = "    asyncio.run(Server().run(args))";
+
+const RESTART: &str = "cluster: { adapter: ./adapter.yaml, nodes: 1 }
+load: { workload: set, clients: 1, rate: 20 }
+warm_up: 300ms
+settle: 100ms
+";
+
+#[test]
+fn a_hunt_that_goes_on_after_a_fix_proves_it_first() {
+    let directory = project();
+    let (at, server) = (directory.path(), directory.path().join("server.py"));
+    let crash = format!("    assert not os.path.exists(args.data + '/state')\n{START}");
+    edit(&server, START, &crash);
+    let steps = "steps: [{ name: end it, node: n1, do: kill, for: 50ms }, heal]";
+    fs::write(at.join("s.yaml"), [RESTART, steps].concat()).expect("a scenario");
+    must_say(at, "hunt s.yaml --first -j1 --out h", 1, "violated: processes:server.py:main");
+    must_say(at, "retest h", 4, "h has no scenario with the key `find`");
+    let finds = fs::read_to_string(at.join("h/finds.txt")).expect("the names");
+    let run = format!("h/{}", finds.trim().rsplit(' ').next().expect("a run"));
+    let name = "processes:server.py:main after kill";
+    must_say(at, &format!("shrink {run} -j2"), 0, "trigger: [step 1 acted]");
+    must_say(at, "retest h -j1 --out r", 1, &format!("still there: {name}"));
+    let junit = fs::read_to_string(at.join("r/junit.xml")).expect("its results");
+    assert!(junit.contains("failures=\"1\"") && at.join("r/1/report.html").is_file(), "{junit}");
+    must_say(at, "hunt s.yaml --for 0s --out h --known h", 2, &format!("known: {name}"));
+
+    edit(&server, &crash, START);
+    must_say(at, "hunt s.yaml --for 0s -j2 --out h", 2, &format!("\nfixed: {name}"));
+    must_say(at, "retest h --runs 1", 2, "in at least 5 runs");
+    let find = at.join(run).join("shrunk/scenario.yaml");
+    edit(&find, "step 1 acted", "step 9 acted");
+    must_say(at, "retest h --runs 1", 2, "a round went without `step 9 acted`");
+    edit(&find, "5 of 5", "6 of 5");
+    must_say(at, "retest h", 4, "as in `3 of 5`");
+}
+
+#[test]
+fn a_slow_recovery_counts_only_if_it_occurs_again() {
+    for (times, code, words) in [(1, 2, "suspicion: recovers"), (9, 1, "violated: recovers")] {
+        let directory = project();
+        let at = directory.path();
+        // So many restarted nodes wait 4 s before they stand for election.
+        let slow = format!(
+            "    if os.path.exists(args.data + '/state'):
+        with open(__file__ + '.starts', 'a') as starts:
+            if starts.tell() < {times}:
+                random.uniform = lambda *_: 4
+            starts.write('x')\n{START}"
+        );
+        edit(&at.join("server.py"), START, &slow);
+        let rules = "recovers_within: 2s\nrules: [{ node: n1, do: kill, for: 50ms }]";
+        fs::write(at.join("s.yaml"), [RESTART, rules].concat()).expect("a scenario");
+        must_say(at, "hunt s.yaml --for 1s -j1 --out h", code, words);
+    }
+}
