@@ -15,8 +15,8 @@ use crate::time::Nanos;
 use crate::wire::change::Change;
 use crate::wire::fit::Fit;
 use crate::wire::{
-    Balance, Entry, Group, Kind, Member, MemberChanges, Message, Position, Protocol, Quirks, Way,
-    protocols,
+    Balance, Entry, Exchange, Group, Kind, Member, MemberChanges, Message, Position, Protocol,
+    Quirks, Way, protocols,
 };
 use raftq_common::number::is_zero;
 use serde::{Deserialize, Serialize};
@@ -24,7 +24,7 @@ use std::fmt::{self, Write};
 
 /// The version of a file. Version 1 was never compressed. Version 2 may have [`Header::bytes_max`],
 /// and version 3 says what was delivered and read, which request a response answers, and when the
-/// members changed. Version 4 has further quirks, and the content of those changes.
+/// members changed. Version 4 has further quirks, the content of those changes, and exchanges.
 pub const VERSION: u32 = 4;
 
 const JOINED: &str = "another record begins here; check each of them alone";
@@ -330,6 +330,10 @@ struct SeenLine {
     change: Option<Change>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     withheld: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    exchange: Option<String>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    shared: bool,
     /// Its number, and that of its request. A reader pairs them again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     id: Option<u64>,
@@ -364,6 +368,8 @@ impl SeenLine {
             member_changes: message.member_changes.indexes().collect(),
             change: message.member_changes.last(),
             withheld: seen.is_withheld,
+            exchange: message.exchange.map(|it| format!("{:x}", it.number)),
+            shared: message.exchange.is_some_and(|it| it.is_shared),
             id: None,
             answers: None,
         }
@@ -384,6 +390,7 @@ impl SeenLine {
             let at = Position { index, term };
             Ok::<_, String>(Entry { at, hash: number(&hash, "hash")? })
         };
+        let exchange = self.exchange.map(|text| number(&text, "exchange")).transpose()?;
         let mut member_changes = MemberChanges::default();
         self.member_changes.iter().for_each(|index| member_changes.push(*index, self.change));
         Ok(Seen {
@@ -407,6 +414,7 @@ impl SeenLine {
                 granted: self.granted,
                 for_read: self.for_read,
                 member_changes,
+                exchange: exchange.map(|number| Exchange { number, is_shared: self.shared }),
             },
             entries: self.known.into_iter().map(known).collect::<Result<_, _>>()?,
         })

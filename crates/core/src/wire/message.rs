@@ -286,6 +286,15 @@ impl MemberChanges {
     }
 }
 
+/// What pairs a response with its request on one connection: a call, a stream or an id.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Exchange {
+    /// A request and its response have the same number.
+    pub number: u64,
+    /// Whether several requests may have had this number so far, as in a stream.
+    pub is_shared: bool,
+}
+
 /// One message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Message {
@@ -321,6 +330,8 @@ pub struct Message {
     pub for_read: bool,
     /// Its entries that change the members, if the protocol shows them.
     pub member_changes: MemberChanges,
+    /// Its exchange, if the framing or the description pairs requests and responses.
+    pub exchange: Option<Exchange>,
 }
 
 impl Message {
@@ -340,6 +351,7 @@ impl Message {
             granted: None,
             for_read: false,
             member_changes: MemberChanges { indexes: [0; 2], last: None },
+            exchange: None,
         }
     }
 }

@@ -53,6 +53,6 @@ pub use coverage::Coverage;
 pub use decoder::{Connection, Decoder, Emit, Shared, Step, Way};
 pub use invariants::{Invariant, Invariants};
 pub use listener::Listener;
-pub use message::{Entry, Group, Groups, Kind, Member, MemberChanges, Message, Position};
+pub use message::{Entry, Exchange, Group, Groups, Kind, Member, MemberChanges, Message, Position};
 pub use protocol::{Protocol, Quirks};
 pub use reader::{Origin, Reader, Segment};

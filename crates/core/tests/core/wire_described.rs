@@ -11,12 +11,24 @@ fn each_framing_gives_the_messages_that_were_sent() {
     for (name, framing) in Framing::ALL {
         let capture = made_up(name, framing.protocol(), &framing.encode(&sent));
         let (decoded, coverage) = read(&capture, &capture.segments);
-        let messages: Vec<Message> = decoded.iter().map(|it| it.message).collect();
+        let messages: Vec<Message> =
+            decoded.iter().map(|it| Message { exchange: None, ..it.message }).collect();
         assert_eq!(messages, sent, "{name}");
         assert_eq!((coverage.lost, coverage.misread, coverage.unread), (0, 0, 0), "{name}");
         let entries: Vec<&Entry> = decoded.iter().flat_map(|it| &it.entries).collect();
         assert!(entries.iter().map(|it| it.at.index).eq(1001..=1030), "{name}");
         assert_eq!(entries.iter().map(|it| it.hash).collect::<HashSet<_>>().len(), 30, "{name}");
+    }
+}
+
+#[test]
+fn a_response_of_http_or_grpc_has_the_exchange_of_its_request() {
+    for framing in [Framing::Http, Framing::Grpc] {
+        let capture = made_up("", framing.protocol(), &framing.encode(&script(200, true)));
+        for pair in read(&capture, &capture.segments).0.chunks(2) {
+            assert!(pair[0].message.exchange.is_some_and(|it| !it.is_shared));
+            assert_eq!(pair[0].message.exchange, pair[1].message.exchange);
+        }
     }
 }
 

@@ -13,7 +13,9 @@ fn read(capture: &Capture, segments: &[Captured], secrets: &Arc<KeyLog>) -> (Vec
     let (mut reader, mut messages) = (Reader::new(capture.protocol, &capture.peers), Vec::new());
     reader.decrypt(secrets.clone());
     for segment in segments {
-        reader.take(&segment.segment(), &mut |_, message, _| messages.push(*message));
+        reader.take(&segment.segment(), &mut |_, message, _| {
+            messages.push(Message { exchange: None, ..*message });
+        });
     }
     messages.sort_by_key(|it| it.kind.is_response());
     (messages, reader.coverage(Nanos::from_secs(60)).share())

@@ -1,15 +1,19 @@
 //! Which request a response answers.
+//!
+//! The decoder knows the [`Exchange`] of a message, if the protocol has calls, streams or ids. So a
+//! call that fails without a response affects no other call. Within a stream, and on a connection
+//! without exchanges, a response may answer any request since all were last answered.
 
 use super::adopted_term;
 use crate::observe::{Event, Seen};
 use crate::packet::NodeId;
 use crate::time::Nanos;
-use crate::wire::{Group, Kind, Quirks};
+use crate::wire::{Exchange, Group, Kind, Quirks, Way};
 use rustc_hash::FxHashMap;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// Limits of the connections or links with open requests, and of the requests on each.
+/// Limits of the connections, exchanges or links with open requests, and of the requests on each.
 const FLOWS_MAX: usize = 4_096;
 const OPEN_MAX: usize = 256;
 
@@ -24,19 +28,28 @@ pub(in crate::observe) struct Request {
     pub id: u64,
 }
 
-/// The requests of one direction since all were last answered.
+/// The requests of one direction or exchange since all were last answered.
 #[derive(Debug, Default)]
 struct Open {
     requests: VecDeque<Request>,
     unanswered: usize,
     /// Whether there were too many. The direction stays unknown.
     is_full: bool,
+    /// Whether it has the only request of its exchange.
+    is_call: bool,
 }
 
 /// The requests of leaders whose responses come back on the same connection.
 #[derive(Debug, Default)]
 pub(in crate::observe) struct OpenRequests {
-    open: FxHashMap<(u64, usize), Open>,
+    by_exchange: Counted,
+    by_connection: Counted,
+}
+
+/// Open requests by their connection, direction and exchange.
+#[derive(Debug, Default)]
+struct Counted {
+    open: FxHashMap<(u64, Way, Option<u64>), Open>,
     /// Requests may be missing for connections that were opened before this time.
     since: Nanos,
     /// Whether a response has come without a request, so that counting proves nothing.
@@ -59,24 +72,63 @@ pub(in crate::observe) fn end_of(seen: &Seen, quirks: Quirks) -> Option<u64> {
 
 impl OpenRequests {
     pub(in crate::observe) fn begin_again(&mut self, at: Nanos) {
-        self.open.clear();
-        self.since = at;
-    }
-
-    fn follows(&self, seen: &Seen, quirks: Quirks) -> bool {
-        (quirks.responds_in_order() || (quirks.is_described && !self.has_unasked))
-            && seen.opened.is_some_and(|opened| opened >= self.since)
+        for counted in [&mut self.by_exchange, &mut self.by_connection] {
+            counted.open.clear();
+            counted.since = at;
+        }
     }
 
     pub(in crate::observe) fn ask(&mut self, request: Request, quirks: Quirks) {
+        if let exchange @ Some(_) = request.seen.message.exchange {
+            self.by_exchange.ask(request.clone(), exchange, quirks);
+        }
+        self.by_connection.ask(request, None, quirks);
+    }
+
+    /// The requests of which a response answers one, the oldest first. Empty if they are unknown.
+    pub(in crate::observe) fn answer(&mut self, seen: &Seen, quirks: Quirks) -> Vec<Request> {
+        let of_connection = self.by_connection.answer(seen, None, quirks);
+        let Some(exchange) = seen.message.exchange else { return of_connection };
+        let own = self.by_exchange.answer(seen, Some(exchange), quirks);
+        // Responses may have a stream of their own.
+        if own.is_empty() && exchange.is_shared { of_connection } else { own }
+    }
+}
+
+fn is_call(exchange: Option<Exchange>) -> bool {
+    exchange.is_some_and(|it| !it.is_shared)
+}
+
+impl Counted {
+    /// Whether all open requests are known. A call needs no earlier message for that.
+    fn follows(&self, seen: &Seen, exchange: Option<Exchange>, quirks: Quirks) -> bool {
+        let counts = quirks.responds_in_order() || (quirks.is_described && !self.has_unasked);
+        is_call(exchange) || (counts && seen.opened.is_some_and(|opened| opened >= self.since))
+    }
+
+    /// Keeps only the later half of the calls. The earlier ones have probably failed.
+    fn make_room(&mut self, at: Nanos) {
+        let mut calls: Vec<_> = self.open.drain().filter(|(_, open)| open.is_call).collect();
+        calls.sort_by_key(|(key, open)| (open.requests.front().map(|it| it.seen.at), key.2));
+        self.open.extend(calls.into_iter().rev().take(FLOWS_MAX / 2));
+        self.since = at;
+    }
+
+    fn ask(&mut self, request: Request, exchange: Option<Exchange>, quirks: Quirks) {
         let seen = &request.seen;
         if self.open.len() == FLOWS_MAX {
-            self.begin_again(seen.at);
+            self.make_room(seen.at);
         }
-        if seen.message.kind.response().is_none() || !self.follows(seen, quirks) {
+        if seen.message.kind.response().is_none() || !self.follows(seen, exchange, quirks) {
             return;
         }
-        let open = self.open.entry((seen.flow, seen.way.index())).or_default();
+        let key = (seen.flow, seen.way, exchange.map(|it| it.number));
+        let open = self.open.entry(key).or_default();
+        if is_call(exchange) {
+            // An id may be used again long after its call has failed.
+            *open = Open::default();
+        }
+        open.is_call = is_call(exchange);
         open.is_full |= open.requests.len() == OPEN_MAX;
         if open.is_full {
             open.requests = VecDeque::new();
@@ -86,14 +138,13 @@ impl OpenRequests {
         }
     }
 
-    /// The requests of which a response answers one, the oldest first. Empty if they are unknown.
-    pub(in crate::observe) fn answer(&mut self, seen: &Seen, quirks: Quirks) -> Vec<Request> {
-        if !self.follows(seen, quirks) {
+    fn answer(&mut self, seen: &Seen, exchange: Option<Exchange>, quirks: Quirks) -> Vec<Request> {
+        if !self.follows(seen, exchange, quirks) {
             return Vec::new();
         }
-        let key = (seen.flow, seen.way.other().index());
+        let key = (seen.flow, seen.way.other(), exchange.map(|it| it.number));
         let Some(open) = self.open.get_mut(&key) else {
-            self.has_unasked = true;
+            self.has_unasked |= self.follows(seen, None, quirks);
             return Vec::new();
         };
         if open.is_full {
@@ -112,9 +163,8 @@ impl OpenRequests {
     }
 }
 
-/// Numbers all messages, and finds the request of a response: by the order on its connection, or
-/// else by its term and index. Of requests that are alike it takes the oldest, so no check relies
-/// on it.
+/// Numbers all messages, and finds the request of a response: as the checks do, or else by its term
+/// and index. Of requests that are alike it then takes the oldest, so no check relies on that.
 #[derive(Debug, Default)]
 pub(in crate::observe) struct Pairing {
     quirks: Quirks,

@@ -4,7 +4,7 @@ use super::super::file::{Header, Writer, line, read};
 use super::super::{Coverage, Event, Seen};
 use crate::packet::NodeId;
 use crate::time::Nanos;
-use crate::wire::{Entry, Group, Kind, Member, MemberChanges, Message, Position, Way};
+use crate::wire::{Entry, Exchange, Group, Kind, Member, MemberChanges, Message, Position, Way};
 use proptest::prelude::*;
 
 fn header() -> Header {
@@ -21,6 +21,7 @@ prop_compose! {
         (previous, entries) in any::<(Option<(u64, u64)>, u32)>(),
         known in proptest::collection::vec(any::<(u64, u64, u64)>(), 0..4),
         (commit, granted) in any::<(Option<u64>, Option<bool>)>(),
+        exchange in any::<Option<(u64, bool)>>(),
     ) -> Seen {
         Seen {
             at: Nanos(at >> 1),
@@ -42,6 +43,7 @@ prop_compose! {
                 entries,
                 commit,
                 granted,
+                exchange: exchange.map(|(number, is_shared)| Exchange { number, is_shared }),
             },
             entries: known
                 .into_iter()

@@ -7,9 +7,9 @@ use super::path::{Context, Root};
 use super::step::Step;
 use super::value::{Format, Value};
 use crate::wire::balance::TOO_LARGE;
-use crate::wire::decoder::{Emit, Shared};
+use crate::wire::decoder::{Emit, Shared, Way};
 use crate::wire::fit::{Excerpt, Note, Tracker};
-use crate::wire::message::{Entry, Group, Kind, Message};
+use crate::wire::message::{Entry, Exchange, Group, Kind, Message};
 use crate::wire::protocols::protobuf;
 use std::collections::VecDeque;
 
@@ -42,6 +42,8 @@ pub(super) struct Mapper {
     description: &'static Description,
     /// For each direction. Several requests with one key leave the values in which they agree.
     requests: [VecDeque<(Key, Message)>; 2],
+    /// The highest [`Key::Exchange`] that had no more room in `requests`.
+    forgotten: Option<u64>,
     entries: Vec<Entry>,
     trailer: u64,
     /// The number of frames in each direction, unless some were missed.
@@ -53,6 +55,7 @@ impl Mapper {
         Self {
             description,
             requests: Default::default(),
+            forgotten: None,
             entries: Vec::new(),
             trailer: 0,
             frames: Some([0; 2]),
@@ -186,10 +189,7 @@ impl Mapper {
             }
             Case::Value(_) | Case::Otherwise { .. } => {}
         }
-        let request = |key: Key| {
-            let mut all = self.requests[frame.way.other().index()].iter().rev();
-            all.find(|(own, _)| *own == key).map(|(_, request)| *request)
-        };
+        let request = |key: Key| self.request(frame.way.other(), key).copied();
         let (mapping, request): (Option<&Mapping>, _) = match target {
             Target::Message(it) if it.kind.is_response() => {
                 (Some(it), request(key.unwrap_or(Key::Kind(it.kind))))
@@ -233,6 +233,7 @@ impl Mapper {
                 if is_unsure {
                     message = Message::new(Kind::Other);
                 }
+                message.exchange = key.and_then(|key| self.exchange(frame, key, message.kind));
                 found(Found::Message(&message, &self.entries));
                 if let Some(response) = mapping.kind.response() {
                     // `request.index` counts the entries after index 0.
@@ -249,6 +250,26 @@ impl Mapper {
         }
     }
 
+    fn request(&self, way: Way, key: Key) -> Option<&Message> {
+        self.requests[way.index()].iter().rev().find(|(own, _)| *own == key).map(|it| &it.1)
+    }
+
+    /// The exchange of a response, or of a request that is not remembered yet.
+    fn exchange(&self, frame: &Frame<'_>, key: Key, kind: Kind) -> Option<Exchange> {
+        let (number, may_be_used) = match key {
+            // The highest bit keeps ids apart from streams.
+            Key::Id(id) => (id ^ (1 << 63), self.frames.is_none()),
+            Key::Exchange(number) => (number, Some(number) <= self.forgotten),
+            Key::Kind(_) => return None,
+        };
+        if kind.is_response() {
+            let known = self.request(frame.way.other(), key).and_then(|it| it.exchange);
+            return known.or(Some(Exchange { number, is_shared: true }));
+        }
+        kind.response()?;
+        Some(Exchange { number, is_shared: may_be_used || self.request(frame.way, key).is_some() })
+    }
+
     fn remember(&mut self, frame: &Frame<'_>, key: Key, new: &Message) {
         let requests = &mut self.requests[frame.way.index()];
         match (requests.iter_mut().rev().find(|(own, _)| *own == key), key) {
@@ -260,10 +281,13 @@ impl Mapper {
                 known.to = known.to.filter(|_| known.to == new.to);
                 known.term = known.term.filter(|_| known.term == new.term);
                 known.previous = None;
+                known.exchange = new.exchange;
             }
             (None, _) => {
-                if requests.len() == REQUESTS_MAX {
-                    requests.pop_front();
+                if requests.len() == REQUESTS_MAX
+                    && let Some((Key::Exchange(oldest), _)) = requests.pop_front()
+                {
+                    self.forgotten = self.forgotten.max(Some(oldest));
                 }
                 requests.push_back((key, *new));
             }

@@ -1,10 +1,12 @@
 //! Bodies are read by a description and judged, without a framing in between.
 //!
 //! ```text
+//! calls.rs   calls that fail, and streams
 //! fit.rs     paths, values and calls that are not found
 //! values.rs  the types of values, and the identities of nodes
 //! ```
 
+mod calls;
 mod fit;
 mod values;
 
