@@ -262,6 +262,23 @@ fn a_violation_is_reported_at_once_with_its_evidence() {
     assert_eq!(alarmed, Ok((alarm.invariant, alarm.said.clone())));
 }
 
+#[test]
+fn a_violation_before_the_rules_has_the_times_of_its_evidence() {
+    let mut both = Both::new(protocols::embedded::PROTOCOL, &peers(), None);
+    both.watcher.origin().read_from(START);
+    for (node, ms) in [(1, 10), (2, 20)] {
+        let mut talk = Talk::open(&mut both, ms, (node.into(), 3), 40_000);
+        talk.say(&mut both, ms, heartbeat(node, 3, 7));
+    }
+    let early = wait_for("an alarm", LIMIT, Duration::from_millis(1), || both.watcher.alarm());
+    assert!(early.expect("an alarm").1.contains(" 0.020 s after the start of the nodes"));
+    both.watcher.origin().set_lead(Nanos::from_secs(1));
+    let alarm = both.end().0.outcome(&[]).alarms.remove(0);
+    for (time, line) in ["-0.990 s", "-0.980 s"].into_iter().zip(&alarm.evidence) {
+        assert!(alarm.said.contains(time) && line.starts_with(time), "{alarm:?}");
+    }
+}
+
 /// n3 votes twice in a term, on two connections: one before and one after what `restart` reports.
 fn votes_again(restart: impl Fn(&Watcher, Nanos)) -> WatcherResults {
     let mut both = Both::new(protocols::embedded::PROTOCOL, &peers(), None);

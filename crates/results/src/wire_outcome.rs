@@ -4,7 +4,7 @@ use super::run_record::Checked;
 use super::verdicts::CheckVerdict;
 pub use super::wire_gaps::CoverageOutcome;
 use raftq_common::check::CheckName;
-use raftq_core::observe::{Alarm, Invariant, InvariantState, Watched, member_text};
+use raftq_core::observe::{Alarm, Invariant, InvariantState, Watched, member_text, on_rules_clock};
 use raftq_core::rules::table::CLIENTS;
 use raftq_core::wire::Member;
 use raftq_core::wire::described::PROPOSAL;
@@ -158,7 +158,7 @@ impl WireOutcome {
         let outcome = |(alarm, evidence): &(Alarm, Vec<String>)| AlarmOutcome {
             invariant: alarm.invariant,
             at_s: alarm.at.seconds_since(watched.rules_start),
-            said: alarm.said.clone(),
+            said: on_rules_clock(&alarm.said, watched.rules_start),
             evidence: evidence.clone(),
         };
         let is_unread = |node| watched.members.iter().all(|(_, read)| usize::from(read.0) != node);

@@ -23,7 +23,7 @@ pub struct Alarm {
     pub group: Group,
     /// The few messages that prove the violation, in the order in which they were seen.
     pub evidence: Vec<Seen>,
-    /// The violation in one sentence.
+    /// The violation in one sentence. [`super::on_rules_clock`] prepares it for output.
     pub said: String,
 }
 

@@ -18,6 +18,25 @@ pub(super) struct Names {
 /// Limit of members whose node is remembered.
 const MEMBERS_MAX: usize = 1_024;
 
+/// Follows a time in a sentence that was written before the rules' clock started.
+const EARLY: &str = " ns after the start of the nodes";
+
+/// The sentence of an alarm as it is shown: with all its times on the rules' clock, or in seconds
+/// since the start of the nodes while `rules_start` is [`Nanos::MAX`].
+#[must_use]
+pub fn on_rules_clock(said: &str, rules_start: Nanos) -> String {
+    let convert = |part: &str| {
+        let part = part.strip_suffix(EARLY)?;
+        let before = part.trim_end_matches(|it: char| it.is_ascii_digit());
+        let at = Nanos(part[before.len()..].parse().ok()?);
+        Some(match rules_start {
+            Nanos::MAX => format!("{before}{:.3} s after the start of the nodes", at.as_secs_f64()),
+            start => format!("{before}{:.3} s", at.seconds_since(start)),
+        })
+    };
+    said.split_inclusive(EARLY).map(|part| convert(part).unwrap_or_else(|| part.into())).collect()
+}
+
 impl Names {
     /// Notes that a member sent from a node; the latest node counts.
     #[inline]
@@ -36,10 +55,10 @@ impl Names {
         all.next().filter(|_| all.next().is_none())
     }
 
-    /// The time of an event on the rules' clock, or on its own before that has started.
+    /// The time of an event on the rules' clock. Before that starts, see [`on_rules_clock`].
     pub(super) fn time(&self, at: Nanos) -> String {
         match self.rules_start {
-            Nanos::MAX => format!("{:.3} s after the start of the nodes", at.as_secs_f64()),
+            Nanos::MAX => format!("{}{EARLY}", at.0),
             start => format!("{:.3} s", at.seconds_since(start)),
         }
     }

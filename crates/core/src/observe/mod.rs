@@ -51,7 +51,7 @@ mod variations;
 
 pub use crate::wire::Coverage;
 pub use alarm::{ALARMS_MAX, Alarm, Invariant};
-pub use alarm_text::member_text;
+pub use alarm_text::{member_text, on_rules_clock};
 pub use doubts::Doubts;
 pub use events::{Event, Seen};
 pub use leaders::{GROUPS_MAX, Leaders, Transition, Transitions};

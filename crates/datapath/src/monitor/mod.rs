@@ -22,7 +22,7 @@ pub use message_reader::{MessageReader, Passage};
 use raftq_common::clock;
 use raftq_common::time::Nanos;
 use raftq_core::observe::file::Header;
-use raftq_core::observe::{Event, Invariant, Observer, Seen};
+use raftq_core::observe::{Event, Invariant, Observer, Seen, on_rules_clock};
 use raftq_core::packet::NodeId;
 use raftq_core::rules::Table;
 use raftq_core::wire::{Balance, Coverage, Entry, Origin, Protocol};
@@ -230,7 +230,8 @@ impl Watcher {
     /// The next violation that was not returned yet: its invariant, and a sentence.
     #[must_use]
     pub fn alarm(&self) -> Option<(Invariant, String)> {
-        self.alarms.try_recv().ok()
+        let (invariant, said) = self.alarms.try_recv().ok()?;
+        Some((invariant, on_rules_clock(&said, self.origin.lead())))
     }
 
     /// Waits until everything is checked. Call it when the loop has ended.
