@@ -9,7 +9,7 @@ use raftq_core::observe::file::{self, Header};
 use raftq_core::observe::{Event, Invariant, InvariantState, Observer, Seen};
 use raftq_core::packet::{Endpoint, LinkId, NodeId, PacketView, Proto, tcp_flags};
 use raftq_core::rules::{Table, compile};
-use raftq_core::wire::{Protocol, Reader};
+use raftq_core::wire::{Protocol, Reader, described};
 use raftq_datapath::monitor::{self, MessageReader, Restarted, Watcher, WatcherResults};
 use raftq_testkit_core::captures::{Captured, capture, names};
 use raftq_testkit_core::engine::packet::{Build, at, end, flags};
@@ -28,7 +28,7 @@ const RING: u64 = 65_536;
 
 /// A cluster whose nodes listen at these endpoints.
 fn table(protocol: Protocol, peers: &[Endpoint]) -> Table {
-    let mut text = format!("cluster:\n  protocol: {}\n  nodes:\n", protocol.name);
+    let mut text = format!("cluster:\n  protocol: {}\n  nodes:\n", protocol.yaml());
     for (i, peer) in peers.iter().enumerate() {
         let _ = writeln!(text, "    n{}: \"{}\"", i + 1, peer.socket_addr());
     }
@@ -277,6 +277,54 @@ fn a_violation_before_the_rules_has_the_times_of_its_evidence() {
     for (time, line) in ["-0.990 s", "-0.980 s"].into_iter().zip(&alarm.evidence) {
         assert!(alarm.said.contains(time) && line.starts_with(time), "{alarm:?}");
     }
+}
+
+/// The evidence for two values of one entry, which the record has to show too, and that record.
+fn two_entries(values: [&str; 2], shows: bool) -> (Vec<String>, String) {
+    let description = "framing: json-lines\nkind: append_entries\n\
+        all: { term: t, entries: { each: log, index: i, term: t, hash: v } }";
+    let protocol = described::from_yaml(description).expect("a description");
+    let scratch = raftq_harness::owner::Scratch::new("rqunit").expect("a directory");
+    let path = scratch.path().join("wire.jsonl");
+    let mut both = Both::new(protocol, &peers(), Some(&path));
+    both.message_reader.start(START);
+    if shows {
+        both.watcher.births().show_entries(|text| text.replace("s\u{e9}same", "***"));
+    }
+    for (to, value) in (1..).zip(values) {
+        let mut talk = Talk { src: end("10.77.0.1:40000"), dst: peers()[to], seq: 1_000 };
+        talk.send(&mut both, 1, tcp_flags::SYN, Vec::new());
+        let append = format!(r#"{{"t":1,"log":[{{"i":7,"t":1,"v":"{value}"}}]}}"#);
+        talk.say(&mut both, 1, append.into());
+    }
+    let evidence = both.end().0.alarms.remove(0).1;
+    assert_eq!(monitor::wire_check::check(&path).expect("a record").alarms[0].evidence, evidence);
+    (evidence[2..].into(), std::fs::read_to_string(path).expect("a record"))
+}
+
+#[test]
+fn entries_that_differ_are_shown_escaped_and_without_secrets() {
+    let wanted = [
+        r#"entry 7, n1 -> n2: i=7 t=1 v="***" (27 bytes)"#,
+        r#"entry 7, n1 -> n3: i=7 t=1 v="\x1b[2J" (24 bytes)"#,
+        "fields that differ: v",
+    ];
+    assert_eq!(two_entries(["s\u{e9}same", "\x1b[2J"], true).0, wanted);
+}
+
+#[test]
+fn a_long_entry_is_shown_around_its_first_difference() {
+    let [one, other] = ["A", "B"].map(|it| "x".repeat(300) + it + &"x".repeat(900));
+    let (lines, _) = two_entries([&one, &other], true);
+    assert!(lines[0].contains("xAx") && lines[1].contains("xBx"), "{lines:?}");
+    assert!(lines.iter().all(|line| line.len() < 200), "{lines:?}");
+}
+
+#[test]
+fn the_values_of_a_running_cluster_are_neither_shown_nor_recorded() {
+    let (lines, record) = two_entries(["private", "private too"], false);
+    assert_eq!(lines[1..], ["entry 7, n1 -> n3: 31 bytes", "fields that differ: v"]);
+    assert!(!record.contains("private"));
 }
 
 /// n3 votes twice in a term, on two connections: one before and one after what `restart` reports.

@@ -426,6 +426,7 @@ fn described_protocols_and_tls_allocate_nothing() {
         for writes in [plain, encrypted] {
             let mut reader = Reader::new(framing.protocol(), &raftq_testkit_traffic::ends()[1..]);
             reader.decrypt(secrets.clone());
+            reader.recent_entries().reserve();
             let (all, mut messages): (Vec<_>, _) = (segments(&writes).collect(), 0);
             let mut read = |part: &[raftq_core::wire::Segment<'_>]| {
                 for segment in part {

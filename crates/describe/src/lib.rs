@@ -7,6 +7,7 @@
 //! samples.rs    the frames of a capture, each as a list of fields
 //! shapes.rs     sorts them by their kind; names.rs: what a name says about that
 //! roles.rs      which field is the term, the commit index and so on
+//! content.rs    which fields of an entry are its content
 //! terms.rs      which field is the term, if fields have no names
 //! draft.rs      the text of a description
 //! proof.rs      whether its fields behave as those of Raft
@@ -15,6 +16,7 @@
 
 #![cfg_attr(not(test), warn(clippy::cast_possible_truncation))]
 
+mod content;
 pub mod decode;
 mod draft;
 mod framing;

@@ -7,6 +7,16 @@ pub(super) fn plain(name: &str) -> String {
     name.chars().filter(char::is_ascii_alphanumeric).map(|c| c.to_ascii_lowercase()).collect()
 }
 
+/// Whether a path contains one of these words.
+pub(super) fn has(path: &str, words: &[&str]) -> bool {
+    let path = plain(path);
+    words.iter().any(|word| path.contains(word))
+}
+
+pub(super) fn last_step(path: &str) -> String {
+    plain(path.rsplit('.').next().unwrap_or(path))
+}
+
 pub(super) fn kind_of(name: &str, is_response: bool) -> Kind {
     // The name of a service says nothing about its methods.
     let mut parts = name.rsplit(['/', '.']).filter(|part| part.contains(char::is_alphabetic));

@@ -1,7 +1,8 @@
 //! Finds which field of a kind of message is its term, its commit index and so on: by its name, and
 //! where fields have numbers for names, by how their values change.
 
-use super::names::plain;
+use super::content;
+use super::names::{has, last_step, plain};
 use super::samples::{ITEM, Leaf, Sample};
 use super::shapes::Shape;
 use raftq_core::wire::Kind;
@@ -14,24 +15,11 @@ pub(super) type Fields = Vec<(&'static str, String)>;
 /// Words in the names of fields that are about something other than the sender.
 const NOT_OWN: [&str; 6] = ["prev", "last", "commit", "request", "conflict", "match"];
 
-/// Words in the names of fields of an entry that a node changes after it has appended it.
-const MUTABLE: [&str; 9] =
-    ["commit", "appl", "ack", "replicat", "count", "vote", "time", "status", "done"];
-
 struct Finder<'s> {
     samples: &'s [Sample],
     /// The fields that have no role yet, the shortest paths first.
     free: Vec<&'s str>,
     has_names: bool,
-}
-
-fn has(path: &str, words: &[&str]) -> bool {
-    let path = plain(path);
-    words.iter().any(|word| path.contains(word))
-}
-
-fn last_step(path: &str) -> String {
-    plain(path.rsplit('.').next().unwrap_or(path))
 }
 
 impl<'s> Finder<'s> {
@@ -98,7 +86,7 @@ impl<'s> Finder<'s> {
         self.samples.iter().filter(|sample| holds(sample)).count()
     }
 
-    fn entries(&mut self, term: Option<&str>, previous: Option<&str>) -> Option<Vec<String>> {
+    fn entries(&mut self, [term, previous, group]: [Option<&str>; 3]) -> Option<Vec<String>> {
         let is_list = |path: &&str| self.leaves(path).any(|leaf| matches!(leaf, Leaf::List(1..)));
         let varies =
             |path: &&str| self.count(|it| it.number(path) == 0) > 0 || has(path, &["entr", "log"]);
@@ -128,21 +116,25 @@ impl<'s> Finder<'s> {
         };
         let index = find("index", &|it| Some(it.number(previous?) + 1));
         let term = find("term", &|it| Some(it.number(term?))).filter(|term| Some(*term) != index);
-        let first_step = |path: &'_ str| path.split('.').next().unwrap_or(path).to_owned();
-        let own: Vec<String> = [index, term].into_iter().flatten().map(first_step).collect();
-        let others: BTreeSet<String> =
-            inner.iter().map(|path| first_step(path)).filter(|it| !own.contains(it)).collect();
-        let lasting: Vec<&str> =
-            others.iter().map(String::as_str).filter(|it| !has(it, &MUTABLE)).collect();
-        let hash = match &lasting[..] {
-            all if self.has_names && all.len() == others.len() => ", hash: $entry".to_owned(),
-            [] => String::new(),
-            all => format!(", hash: [{}]", all.join(", ")),
+        let copy = |sample: &&'s Sample| {
+            let own = |path: &str| sample.number(&format!("{start}{path}"));
+            let index = previous.map(|it| sample.number(it)).or_else(|| index.map(own));
+            let fields = sample.fields.iter();
+            let fields = fields.filter_map(|(path, leaf)| Some((path.strip_prefix(&start)?, leaf)));
+            ((group.and_then(|it| sample.fields.get(it)), index, term.map(own)), fields.collect())
         };
+        let own: Vec<&str> = [index, term].into_iter().flatten().collect();
+        let (hash, mutable) = content::sort(filled.iter().map(copy), &own);
+        // An index that does not prove itself is no content either.
+        let [keys, keys_without_index] = [None, index].map(|index| {
+            let ignore: Vec<&str> = mutable.iter().copied().chain(index).collect();
+            format!(", hash: [{}], ignore: [{}]", hash.join(", "), ignore.join(", "))
+        });
         let [term, index] = [("term", term), ("index", index)]
             .map(|(key, path)| path.map_or(String::new(), |path| format!(", {key}: {path}")));
         self.free.retain(|path| !path.starts_with(&start));
-        let mut choices = vec![[&*term, &index, &hash].concat(), term + &hash, String::new()];
+        let mut choices =
+            vec![[&*term, &index, &keys].concat(), term + &keys_without_index, String::new()];
         choices.dedup();
         Some(choices.iter().map(|keys| format!("{{ each: {list}{keys} }}")).collect())
     }
@@ -272,7 +264,11 @@ pub(super) fn find(shape: &Shape, likely: Option<&str>, terms: &mut BTreeSet<u64
         }
         if kind == Kind::Append {
             fields.extend(
-                finder.entries(term, index).into_iter().flatten().map(|it| ("entries", it)),
+                finder
+                    .entries([term, index, group])
+                    .into_iter()
+                    .flatten()
+                    .map(|it| ("entries", it)),
             );
         }
     }

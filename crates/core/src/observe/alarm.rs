@@ -25,6 +25,7 @@ pub struct Alarm {
     pub evidence: Vec<Seen>,
     /// The violation in one sentence. [`super::on_rules_clock`] prepares it for output.
     pub said: String,
+    pub(super) key: Key,
 }
 
 impl Alarm {
@@ -34,7 +35,7 @@ impl Alarm {
         evidence.sort_by_key(|seen| seen.at);
         evidence.dedup();
         let at = evidence.last().map_or(Nanos::ZERO, |seen| seen.at);
-        Self { invariant, at, group, evidence, said }
+        Self { invariant, at, group, evidence, said, key: (0, 0) }
     }
 }
 
@@ -45,6 +46,8 @@ pub(super) type Key = (u64, u64);
 #[derive(Debug, Default)]
 pub(super) struct Alarms {
     pub(super) list: Vec<Alarm>,
+    /// The first difference between entries that may have the same content.
+    pub(super) unproven: Option<Alarm>,
     known: FxHashSet<(Invariant, Group, Key)>,
     /// For each invariant: the number of alarms in the list, and of those beyond the limit.
     counts: [(u64, u64); Invariant::ALL.len()],
@@ -107,7 +110,7 @@ impl Alarms {
         *kept += 1;
         self.known.insert((invariant, group, key));
         let evidence = evidence.iter().map(|&seen| seen.clone()).collect();
-        self.list.push(Alarm::new(invariant, evidence, said()));
+        self.list.push(Alarm { key, ..Alarm::new(invariant, evidence, said()) });
         true
     }
 }

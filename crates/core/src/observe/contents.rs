@@ -3,15 +3,22 @@
 //! A witness gets entries without their content, and never stands for election. So where witnesses
 //! are declared, a difference between two receivers counts as soon as both have stood or led.
 
-use super::alarm::{Context, Invariant};
+use super::alarm::{Alarm, Context, Invariant};
+use super::alarm_text::Names;
 use super::variations::Variation;
-use super::{Seen, SharedMessage, alarm_text};
+use super::{Excerpts, Seen, SharedMessage, alarm_text};
 use crate::packet::NodeId;
 use crate::wire::Position;
-use crate::wire::described::may_be_reordered;
+use crate::wire::described::may_be_one_entry;
 use rustc_hash::FxHashSet;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+
+const REORDERED: &str =
+    "two entries differ only in an order that may be that of a map: add `proto`";
+const UNLISTED: &str = "two entries differ in a field that may not be content; see the warning, \
+                        and add that field to `hash` or `ignore` in the description (for a map \
+                        in protobuf, add `proto`)";
 
 /// Two appends with different content for one entry.
 #[derive(Debug)]
@@ -56,9 +63,10 @@ impl Contents {
             return;
         }
         let difference = Difference { at, appends: [Arc::clone(earlier), keep.arc()] };
-        if context.quirks.hashes_show_order && may_be_reordered(known, hash) {
-            let why = "two entries differ only in an order that may be that of a map: add `proto`";
+        if context.quirks.hashes_show_order && may_be_one_entry(known, hash) {
+            let why = if context.quirks.hashes_show_unlisted { UNLISTED } else { REORDERED };
             context.alarms.leave_open(Invariant::LogMatching, why);
+            difference.warn(context);
         } else if is_excused {
             self.excused.entry(receivers).or_insert(difference);
         } else {
@@ -78,15 +86,47 @@ impl Difference {
     fn raise(&self, hint: &str, context: &mut Context<'_>) {
         let Self { at: Position { index, term }, appends: [before, now] } = self;
         context.alarms.raise(Invariant::LogMatching, (*index, *term), &[before, now], || {
-            format!(
-                "entry {index} of term {term} differs between two appends: one of {} at {}, and \
-                 one of {} at {}{}{hint}",
-                context.names.sender(before),
-                context.names.time(before.at),
-                context.names.sender(now),
-                context.names.time(now.at),
-                alarm_text::group(now.message.group),
-            )
+            self.text(context.names) + hint
         });
     }
+
+    fn warn(&self, context: &mut Context<'_>) {
+        let Context { alarms, names, .. } = context;
+        if alarms.unproven.is_none() && !alarms.unchecked.covers(Invariant::LogMatching) {
+            let evidence = self.appends.iter().map(|seen| Seen::clone(seen)).collect();
+            let said = self.text(names) + "; its content may be the same";
+            let alarm = Alarm::new(Invariant::LogMatching, evidence, said);
+            alarms.unproven = Some(Alarm { key: (self.at.index, self.at.term), ..alarm });
+        }
+    }
+
+    fn text(&self, names: &Names) -> String {
+        let Self { at: Position { index, term }, appends: [before, now] } = self;
+        format!(
+            "entry {index} of term {term} differs between two appends: one of {} at {}, and one of \
+             {} at {}{}",
+            names.sender(before),
+            names.time(before.at),
+            names.sender(now),
+            names.time(now.at),
+            alarm_text::group(now.message.group),
+        )
+    }
+}
+
+/// The lines of evidence, if an alarm of `log_matching` is about these copies.
+pub(super) fn excerpt_lines(both: &Excerpts, alarm: &Alarm, names: &Names) -> Option<Vec<String>> {
+    let Excerpts { index, term, .. } = *both;
+    let mut lines = Vec::new();
+    for seen in (alarm.key == (index, term)).then_some(&alarm.evidence)? {
+        let entry = seen.entries.iter().find(|it| it.at == Position { index, term })?;
+        let copy = both.hashes.iter().position(|it| *it == format!("{:x}", entry.hash))?;
+        let (from, to) = (names.sender(seen), names.receiver(seen));
+        lines.push(format!("entry {index}, {from} -> {to}: {}", both.copies[copy]));
+    }
+    if !both.fields.is_empty() {
+        lines.push(format!("fields that differ: {}", both.fields));
+    }
+    // A record may have any text.
+    Some(lines.iter().map(|line| line.replace(char::is_control, "?")).collect())
 }

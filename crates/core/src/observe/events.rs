@@ -1,5 +1,6 @@
 //! The events that the observer receives: messages, and what happened to nodes.
 
+use super::excerpts::Excerpts;
 use crate::packet::NodeId;
 use crate::time::Nanos;
 use crate::wire::fit::Fit;
@@ -51,7 +52,11 @@ impl Event {
             | Self::Members { at, .. }
             | Self::Damaged { at, .. }
             | Self::Missed { at, .. } => Some(*at),
-            Self::ClockError(_) | Self::Fit(_) | Self::Balance(_) | Self::Coverage(_) => None,
+            Self::ClockError(_)
+            | Self::Fit(_)
+            | Self::Excerpts(_)
+            | Self::Balance(_)
+            | Self::Coverage(_) => None,
         }
     }
 }
@@ -135,6 +140,8 @@ pub enum Event {
     ClockError(Nanos),
     /// What the following messages show about the description of the protocol.
     Fit(Fit),
+    /// Two copies of an entry that differ. It may come before or after their messages.
+    Excerpts(Excerpts),
     /// The bytes that are not accounted for at the end.
     Balance(Balance),
     /// The final numbers of the wire reader. They are the end mark of a record.

@@ -9,7 +9,7 @@
 //! A whole file ends with `balance`, whose times count from when reading began, and `coverage`.
 
 use super::model::{ClusterState, Pairing};
-use super::{Coverage, Event, Observer, Seen};
+use super::{Coverage, Event, Excerpts, Observer, Seen};
 use crate::packet::NodeId;
 use crate::time::Nanos;
 use crate::wire::change::Change;
@@ -24,7 +24,8 @@ use std::fmt::{self, Write};
 
 /// The version of a file. Version 1 was never compressed. Version 2 may have [`Header::bytes_max`],
 /// and version 3 says what was delivered and read, which request a response answers, and when the
-/// members changed. Version 4 has further quirks, the content of those changes, and exchanges.
+/// members changed. Version 4 has further quirks, the content of those changes, exchanges, and
+/// excerpts of entries that differ.
 pub const VERSION: u32 = 4;
 
 const JOINED: &str = "another record begins here; check each of them alone";
@@ -164,6 +165,7 @@ fn written(event: &Event, lead_ns: u64, [id, answers]: [Option<u64>; 2]) -> Stri
         &Event::Damaged { at, node } => Line::Damaged { at: time(at), node: node.0 },
         &Event::ClockError(error) => Line::ClockError { ns: error.0 },
         Event::Balance(balance) => Line::Balance(balance.clone()),
+        Event::Excerpts(both) => Line::Excerpts(both.clone()),
         Event::Fit(fit) => Line::Fit(fit.clone()),
         &Event::Coverage(coverage) => Line::Coverage(coverage),
     })
@@ -244,6 +246,7 @@ impl Reader {
             Line::Damaged { at, node } => Event::Damaged { at: time(at)?, node: self.node(node)? },
             Line::ClockError { ns } => Event::ClockError(Nanos(ns)),
             Line::Balance(balance) => Event::Balance(balance),
+            Line::Excerpts(both) => Event::Excerpts(both),
             Line::Fit(fit) => Event::Fit(fit),
             Line::Coverage(coverage) => Event::Coverage(coverage),
         })
@@ -286,6 +289,7 @@ enum Line {
     ClockError { ns: u64 },
     Balance(Balance),
     Fit(Fit),
+    Excerpts(Excerpts),
     Coverage(Coverage),
 }
 

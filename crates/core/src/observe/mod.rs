@@ -12,6 +12,7 @@
 //! group.rs    one group: leaders, votes, terms; ballots.rs: votes that have an old term
 //! logs.rs     what leaders report about their logs; store.rs keeps it, with a limit
 //! contents.rs the content of entries, which witnesses do not get
+//! excerpts.rs two entries that differ, as text
 //! variations.rs legal variations of Raft that a description can declare
 //! deposed.rs  leaders that still send in their old term
 //! conformance/  whether each message is justified by what its sender has received
@@ -34,6 +35,7 @@ mod contents;
 mod deposed;
 mod doubts;
 mod events;
+mod excerpts;
 pub mod file;
 mod group;
 mod incarnations;
@@ -54,6 +56,7 @@ pub use alarm::{ALARMS_MAX, Alarm, Invariant};
 pub use alarm_text::{member_text, on_rules_clock};
 pub use doubts::Doubts;
 pub use events::{Event, Seen};
+pub use excerpts::{Excerpts, Hide};
 pub use leaders::{GROUPS_MAX, Leaders, Transition, Transitions};
 pub use model::{ClusterState, NodeState, ReportedRole, Role, TermRange, adopted_term};
 pub use results::{
@@ -63,6 +66,7 @@ pub use results::{
 use crate::membership::Keeps;
 use crate::packet::NodeId;
 use crate::time::Nanos;
+use crate::wire::recent::PAIRS_MAX;
 use crate::wire::{Balance, Group, Kind, Quirks};
 use alarm::{Alarms, Context};
 use alarm_text::Names;
@@ -107,6 +111,7 @@ pub struct Observer {
     quirks: Quirks,
     members: Members,
     doubts: Doubts,
+    excerpts: Vec<Excerpts>,
     conformance: Conformance,
     /// How often all nodes have lost their data.
     wipes: u64,
@@ -174,6 +179,10 @@ impl Observer {
             | Event::ReadAll { .. }
             | Event::Members { .. }
             | Event::Damaged { .. } => {}
+            Event::Excerpts(ref both) => {
+                self.excerpts.push(both.clone());
+                self.excerpts.truncate(PAIRS_MAX);
+            }
             Event::Fit(ref fit) => {
                 self.doubts.see(fit);
                 self.doubts.sort(&mut self.alarms.list, 0);
@@ -236,10 +245,13 @@ impl Observer {
         &self.alarms.list
     }
 
-    /// The messages that prove an alarm, one line each.
+    /// The messages that prove an alarm, one line each, and the entries that differ.
     #[must_use]
     pub fn evidence(&self, alarm: &Alarm) -> Vec<String> {
-        alarm.evidence.iter().map(|seen| self.names.evidence(seen)).collect()
+        let mut all = self.excerpts.iter().filter(|_| alarm.invariant == Invariant::LogMatching);
+        let entries =
+            all.find_map(|it| contents::excerpt_lines(it, alarm, &self.names)).unwrap_or_default();
+        alarm.evidence.iter().map(|seen| self.names.evidence(seen)).chain(entries).collect()
     }
 
     /// What happened, in the order in which it was reported.
@@ -260,6 +272,7 @@ impl Observer {
         let warnings = self.groups.iter().flat_map(|(_, logs)| logs.deposed.warnings(&self.names));
         let mut warnings: Vec<Alarm> = warnings.collect();
         warnings.extend(self.replaced.excused.iter().chain(&self.doubts.withheld).cloned());
+        warnings.extend(self.alarms.unproven.clone());
         let doubtful = self.conformance.doubtful(self.quirks);
         warnings.extend(doubtful.iter().map(|(alarm, _)| alarm.clone()));
         warnings.sort_by_key(|warning| warning.at);

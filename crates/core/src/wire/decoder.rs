@@ -27,6 +27,7 @@
 
 use super::fit::{Excerpt, Note, Tracker};
 use super::message::{Entry, Group, Kind, Member, Message};
+use super::recent::RecentEntries;
 use crate::packet::Endpoint;
 use crate::time::Nanos;
 use rustc_hash::FxBuildHasher;
@@ -201,6 +202,8 @@ pub struct Shared {
     pub(super) is_of_stranger: bool,
     /// Which of its paths and values were found.
     pub(super) fit: Tracker,
+    /// The content of the latest entries.
+    pub(super) recent: RecentEntries,
     /// Why the bytes of the present step are not accounted for.
     pub(super) unread: Option<&'static str>,
     /// Whether the decoder returns each entry of an append, unless there is no room for it.
@@ -214,6 +217,7 @@ pub struct Shared {
 impl Default for Shared {
     fn default() -> Self {
         Self {
+            recent: RecentEntries::default(),
             // Below half of its capacity the map cleans up after removals in place.
             questions: HashMap::with_capacity_and_hasher(QUESTIONS_MAX * 2, FxBuildHasher),
             order: Vec::with_capacity(QUESTIONS_MAX),

@@ -17,6 +17,7 @@
 //! fit.rs        which paths and values of a description were found
 //! protocol.rs   a decoder with its name and its quirks; invariants.rs: sets of invariants
 //! message.rs    the common message type of all protocols
+//! recent.rs     the content of the latest entries, as evidence
 //! change.rs     the content of an entry that changes the members
 //! ```
 //!
@@ -41,6 +42,7 @@ pub mod protocols;
 pub mod reader;
 #[cfg(test)]
 mod reader_tests;
+pub mod recent;
 pub mod stream;
 #[cfg(test)]
 mod stream_tests;

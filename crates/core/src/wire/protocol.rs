@@ -78,6 +78,9 @@ pub struct Quirks {
     /// The hashes of entries show whether they may differ only in the order of a map.
     #[serde(skip_serializing_if = "is_zero")]
     pub hashes_show_order: bool,
+    /// They also show whether entries differ only in fields that a description does not list.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub hashes_show_unlisted: bool,
     /// Its messages are datagrams of UDP.
     #[serde(skip_serializing_if = "is_zero")]
     pub has_datagrams: bool,
@@ -132,6 +135,7 @@ impl Quirks {
         has_other_connections: false,
         has_last_index: false,
         hashes_show_order: false,
+        hashes_show_unlisted: false,
         has_datagrams: false,
         has_program: false,
         shows_member_changes: false,

@@ -18,6 +18,7 @@ use super::flow::{Direction, Flow};
 pub use super::flow::{LINGER, Origin};
 use super::message::{Entry, Message};
 use super::protocol::Protocol;
+use super::recent::RecentEntries;
 use super::stream::Arrival;
 use super::tls::{Decryptor, Secrets};
 use crate::packet::tcp_flags::{ACK, RST, SYN};
@@ -146,6 +147,11 @@ impl Reader {
     /// Which paths and values of the description were found.
     pub fn fit(&mut self) -> &mut Tracker {
         &mut self.known.fit
+    }
+
+    /// The content of the latest entries that a description has read.
+    pub fn recent_entries(&mut self) -> &mut RecentEntries {
+        &mut self.known.recent
     }
 
     /// Keeps why something was not understood, for [`Reader::explanations`].

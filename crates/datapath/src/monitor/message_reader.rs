@@ -8,6 +8,7 @@ use crossbeam_channel::{Sender, bounded};
 use raftq_common::time::Nanos;
 use raftq_core::packet::{LinkId, NodeId, PacketView};
 use raftq_core::rules::Table;
+use raftq_core::wire::recent::KeptEntry;
 use raftq_core::wire::{Balance, Coverage, Entry, Listener, Message, Protocol, Reader};
 use std::sync::Arc;
 
@@ -36,6 +37,8 @@ pub struct MessageReader {
     program: decoder_program::Running,
     nodes: usize,
     ring: ring::Writer,
+    /// For copies of an entry that differ. It has room for all that are found.
+    pairs: Sender<[KeptEntry; 2]>,
     /// When late secrets were last looked for.
     caught_up: Nanos,
     /// When the watcher last heard what was read.
@@ -58,6 +61,7 @@ impl MessageReader {
             program: decoder_program::Running::default(),
             nodes: table.nodes.len(),
             ring: ring::Writer { notes: bounded(1).0, missed: 0 },
+            pairs: bounded(1).0,
             caught_up: Nanos::ZERO,
             confirmed: Nanos::ZERO,
             uncertain: (Nanos::ZERO, 0),
@@ -72,10 +76,11 @@ impl MessageReader {
     pub(super) fn connected(
         self,
         notes: Sender<Note>,
+        pairs: Sender<[KeptEntry; 2]>,
         end: Sender<(Balance, Coverage)>,
         origin: Arc<TimeOrigin>,
     ) -> Self {
-        Self { ring: ring::Writer { notes, missed: 0 }, end, origin, ..self }
+        Self { ring: ring::Writer { notes, missed: 0 }, pairs, end, origin, ..self }
     }
 
     /// Starts the decoder program, if the protocol has one. No packet may wait for this reader.
@@ -190,6 +195,9 @@ impl MessageReader {
             self.ring.send(now, link, (*origin, *message, entries), false);
         });
         self.ring.send_fit(reader.fit(), true);
+        while let Some(pair) = reader.recent_entries().next_pair() {
+            let _ = self.pairs.try_send(*pair);
+        }
     }
 
     /// The reader of all connections.
@@ -210,5 +218,9 @@ impl MessageReader {
 
 fn listener(table: &Table, protocol: Protocol) -> Listener {
     let peers: Vec<_> = table.members().iter().flat_map(|node| node.endpoints.clone()).collect();
-    Listener::new(protocol, &peers).without(table.clients().map(|(_, address)| address))
+    let mut listener = Listener::new(protocol, &peers);
+    if protocol.quirks.is_described {
+        listener.reader().recent_entries().reserve();
+    }
+    listener.without(table.clients().map(|(_, address)| address))
 }

@@ -22,9 +22,10 @@ pub use message_reader::{MessageReader, Passage};
 use raftq_common::clock;
 use raftq_common::time::Nanos;
 use raftq_core::observe::file::Header;
-use raftq_core::observe::{Event, Invariant, Observer, Seen, on_rules_clock};
+use raftq_core::observe::{Event, Excerpts, Hide, Invariant, Observer, Seen, on_rules_clock};
 use raftq_core::packet::NodeId;
 use raftq_core::rules::Table;
+use raftq_core::wire::recent::{KeptEntry, PAIRS_MAX};
 use raftq_core::wire::{Balance, Coverage, Entry, Origin, Protocol};
 use raftq_kernel::process::capabilities::{self, limit_thread};
 pub use raftq_results::watcher_results::WatcherResults;
@@ -58,9 +59,15 @@ pub struct Restarted {
 
 /// Reports to a watcher that a process is started again, before the new one exists.
 #[derive(Clone, Debug)]
-pub struct RestartNotifier(Sender<Event>);
+pub struct RestartNotifier(Sender<Event>, Sender<Box<Hide>>);
 
 impl RestartNotifier {
+    /// Reports that raftq starts the cluster itself, so that evidence may show the values in its
+    /// entries. `hide` replaces the secrets in a text.
+    pub fn show_entries(&self, hide: impl Fn(&str) -> String + Send + Sync + 'static) {
+        let _ = self.1.try_send(Box::new(hide));
+    }
+
     /// Reports a restart. Does nothing if the watcher has ended.
     pub fn report(&self, Restarted { at, node, wiped }: Restarted) {
         let wiped = wiped.then_some(Event::Wiped { at, node });
@@ -96,7 +103,7 @@ pub struct Watcher {
     finished: Arc<AtomicBool>,
     has_event: Arc<AtomicBool>,
     thread: Option<JoinHandle<WatcherResults>>,
-    births: Sender<Event>,
+    births: RestartNotifier,
     alarms: Receiver<(Invariant, String)>,
     tally: Arc<Tally>,
     origin: Arc<TimeOrigin>,
@@ -149,6 +156,9 @@ fn prepare(
     let Some(protocol) = table.protocol else { return Ok(None) };
     let (ring, notes) = bounded(RING);
     let (births, born) = unbounded();
+    let (show, shown) = bounded(1);
+    let births = RestartNotifier(births, show);
+    let (found, pairs) = bounded(PAIRS_MAX);
     let (end, coverage) = bounded(1);
     let (sender, alarms) = unbounded();
     let origin = Arc::<TimeOrigin>::default();
@@ -166,6 +176,9 @@ fn prepare(
     let watch = Watch {
         notes,
         born,
+        pairs,
+        shown,
+        hide: None,
         coverage,
         finished: Arc::clone(&finished),
         has_event: Arc::clone(&has_event),
@@ -180,7 +193,7 @@ fn prepare(
     };
     let tally = watch.writer.tally();
     let message_reader =
-        MessageReader::alone(table, protocol).connected(ring, end, Arc::clone(&origin));
+        MessageReader::alone(table, protocol).connected(ring, found, end, Arc::clone(&origin));
     Ok(Some((
         message_reader,
         watch,
@@ -201,7 +214,7 @@ impl Watcher {
     /// For the code that starts processes.
     #[must_use]
     pub fn births(&self) -> RestartNotifier {
-        RestartNotifier(self.births.clone())
+        self.births.clone()
     }
 
     /// The time from which the times of messages count.
@@ -259,6 +272,10 @@ impl Drop for Watcher {
 struct Watch {
     notes: Receiver<Note>,
     born: Receiver<Event>,
+    pairs: Receiver<[KeptEntry; 2]>,
+    /// The argument of [`RestartNotifier::show_entries`], before and after it was received.
+    shown: Receiver<Box<Hide>>,
+    hide: Option<Box<Hide>>,
     coverage: Receiver<(Balance, Coverage)>,
     finished: Arc<AtomicBool>,
     has_event: Arc<AtomicBool>,
@@ -313,6 +330,7 @@ impl Watch {
                 Err(TryRecvError::Empty) if is_finished => break,
                 Err(TryRecvError::Empty) => {
                     self.receive_births();
+                    self.receive_pairs();
                     self.pass_on();
                     std::thread::park_timeout(IDLE);
                 }
@@ -320,6 +338,7 @@ impl Watch {
             }
         }
         self.receive_births();
+        self.receive_pairs();
         if let Ok((balance, coverage)) = self.coverage.try_recv() {
             self.see(&Event::Balance(balance));
             self.see(&Event::Coverage(coverage));
@@ -370,6 +389,13 @@ impl Watch {
         all
     }
 
+    fn receive_pairs(&mut self) {
+        while let Ok(pair) = self.pairs.try_recv() {
+            self.hide = self.hide.take().or_else(|| self.shown.try_recv().ok());
+            self.see(&Event::Excerpts(Excerpts::new(&pair, self.hide.as_deref())));
+        }
+    }
+
     fn receive_births(&mut self) {
         while let Ok(event) = self.born.try_recv() {
             let since = |at: Nanos| self.since(at);
@@ -417,7 +443,9 @@ impl Watch {
             let at = event.at().unwrap_or_default();
             if reported < self.reported {
                 sink.keep(at, Cause::Result);
-            } else if self.has_event.swap(false, Ordering::Relaxed) {
+            } else if !matches!(event, Event::Excerpts(_))
+                && self.has_event.swap(false, Ordering::Relaxed)
+            {
                 sink.keep(at, Cause::Event);
             }
         }

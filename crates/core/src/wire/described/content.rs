@@ -2,9 +2,10 @@
 //!
 //! The order of a map in protobuf is not defined. Without a `.proto` file a map looks like a list,
 //! whose order counts. So a hash has two parts: only its low bits depend on such an order.
+//! With `ignore`, they also depend on the fields that are not known to be content.
 
 use super::path::{Context, Path};
-use super::step::Step;
+use super::step::{Literal, Step};
 use super::value::{Format, Value};
 use raftq_common::number::to_usize;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -17,7 +18,7 @@ const DEPTH_MAX: u32 = 16;
 
 /// Whether two different hashes may be those of one entry.
 #[must_use]
-pub const fn may_be_reordered(one: u64, other: u64) -> bool {
+pub const fn may_be_one_entry(one: u64, other: u64) -> bool {
     (one ^ other) & !ORDER == 0
 }
 
@@ -34,6 +35,25 @@ pub(super) enum Shape {
 /// The numbers and shapes of the fields of each message.
 #[derive(Debug, Default)]
 pub(super) struct Schema(pub(super) Vec<Vec<(u64, Shape)>>);
+
+/// Fields that may differ between the copies of an entry, as a tree. `None` is a whole field.
+#[derive(Debug, Default)]
+pub(super) struct Ignored(Vec<(Literal, Option<Self>)>);
+
+impl Ignored {
+    /// Adds the field at a path.
+    pub(super) fn add(&mut self, keys: &[Literal]) {
+        let Some((key, rest)) = keys.split_first() else { return };
+        let place = self.0.iter().position(|it| it.0 == *key).unwrap_or_else(|| {
+            self.0.push((key.clone(), Some(Self::default())));
+            self.0.len() - 1
+        });
+        match &mut self.0[place].1 {
+            Some(inner) if !rest.is_empty() => inner.add(rest),
+            whole => *whole = None,
+        }
+    }
+}
 
 /// The hash of all values of a field: without and with the order that may be that of a map.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -70,6 +90,43 @@ impl Schema {
             all.then(self.walk(Digest::default(), path.start(context), &path.steps, *shape))
         });
         (all.loose & !ORDER) | (all.strict & ORDER)
+    }
+
+    /// The low bits for all fields of the entry at `index`, except for those that are ignored,
+    /// empty, or only repeat that index.
+    pub(super) fn rest(
+        &self,
+        value: Value<'_>,
+        ignored: &Ignored,
+        shape: Shape,
+        index: u64,
+    ) -> u64 {
+        if value.children().next().is_none() {
+            return self.add(Digest::default(), 0, value, shape, 0).strict & ORDER;
+        }
+        let (mut sums, mut named) = ([Digest::default(); 32], Digest::default());
+        for (key, child) in value.children().filter(|it| it.1 != Value::Number(index)) {
+            let number = key.number().unwrap_or_else(|| key.hash(0, 0)) & (u64::MAX >> 1);
+            let shape = self.field(shape, number);
+            let child = match ignored.0.iter().find(|(own, _)| key.is(&own.text, own.number)) {
+                Some((_, None)) => continue,
+                Some((_, Some(inner))) => Value::Number(self.rest(child, inner, shape, index)),
+                None => child,
+            };
+            if matches!(value, Value::Nested(Format::Protobuf, _)) {
+                let sum = &mut sums[to_usize(number % 32)];
+                *sum = self.add(*sum, number, child, shape, 0);
+            } else {
+                named = named.plus(self.add(Digest::default(), number, child, shape, 0));
+            }
+        }
+        sums.into_iter().fold(named, Digest::plus).strict & ORDER
+    }
+
+    /// The shape of a field of a message.
+    fn field(&self, message: Shape, number: u64) -> Shape {
+        let (Shape::Message(index) | Shape::Pair(index)) = message else { return Shape::Unknown };
+        self.0[index].iter().find(|it| it.0 == number).map_or(Shape::Unknown, |it| it.1)
     }
 
     /// Adds each value at a path. Any field of protobuf on the way may be repeated.
@@ -112,14 +169,10 @@ impl Schema {
 
     /// The order of different fields does not count, that of the values of one field does.
     fn message(&self, message: Value<'_>, shape: Shape, depth: u32) -> Digest {
-        let fields: &[(u64, Shape)] = match shape {
-            Shape::Message(index) | Shape::Pair(index) => &self.0[index],
-            Shape::Unknown | Shape::Scalar => &[],
-        };
         let mut sums = [Digest::default(); 32];
         for (key, value) in message.children() {
             let number = key.number().unwrap_or_default();
-            let shape = fields.iter().find(|it| it.0 == number).map_or(Shape::Unknown, |it| it.1);
+            let shape = self.field(shape, number);
             let sum = &mut sums[to_usize(number % 32)];
             *sum = self.add(*sum, number, value, shape, depth);
         }

@@ -33,6 +33,8 @@ enum Key {
 /// What was found in a frame.
 enum Found<'f> {
     Message(&'f Message, &'f [Entry]),
+    /// An entry of the next message, with its content.
+    Entry(&'f Group, Entry, Value<'f>),
     /// The description does not fit a message.
     Misread(&'f Note),
 }
@@ -221,6 +223,7 @@ impl Mapper {
             entries,
             trailer,
             schema: &self.description.schema,
+            on_entry: &mut |group, entry, content| found(Found::Entry(group, entry, content)),
         }
         .message(mapping);
         match read {
@@ -341,18 +344,24 @@ impl Interpreter for Mapper {
             // A client need not follow the description. Messages of Raft show a forgotten member.
             return self.frame(frame, None, &mut |found| match found {
                 Found::Message(it, entries) if it.kind != Kind::Other => emit(it, entries),
-                Found::Message(..) | Found::Misread(_) => {}
+                Found::Message(..) | Found::Entry(..) | Found::Misread(_) => {}
             });
         }
         if self.frames.is_none() && self.description.has_order && frame.is_response {
             shared.unread("`id: $order` needs a connection from its first byte");
         }
-        let Shared { fit, misread, explanations, .. } = &mut *shared;
+        let Shared { fit, misread, explanations, recent, .. } = &mut *shared;
         let (fit, mut has_entries) = (&*fit, false);
         let trailer = self.frame(frame, Some(fit), &mut |found| match found {
             Found::Message(message, entries) => {
                 has_entries |= !matches!(message.kind, Kind::Snapshot | Kind::Other);
                 emit(message, entries);
+            }
+            Found::Entry(group, entry, Value::Nested(format, bytes)) => {
+                recent.see(group, entry, format as u8, bytes);
+            }
+            Found::Entry(group, entry, content) => {
+                recent.see(group, entry, Format::Fixed as u8, content.bytes().unwrap_or_default());
             }
             Found::Misread(note) => {
                 *misread += 1;
@@ -389,6 +398,7 @@ impl Interpreter for Mapper {
                 is_raft |= it.kind != Kind::Other && it.term.is_some_and(|term| term >> 40 == 0);
             }
             Found::Misread(_) => is_wrong = true,
+            Found::Entry(..) => {}
         });
         self.requests[frame.way.index()].clear();
         trailer.filter(|_| is_raft && !is_wrong)

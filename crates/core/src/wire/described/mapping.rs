@@ -1,6 +1,6 @@
 //! What a description says about the messages in a frame, and how one message is filled in.
 
-use super::content::{Schema, Shape};
+use super::content::{Ignored, Schema, Shape};
 use super::path::{Condition, Context, Expression, OfRequest, Path, Root, Source};
 use super::step::{Literal, Step};
 use super::unread::Probe;
@@ -136,6 +136,8 @@ pub(super) struct Entries {
     pub(super) term: Option<Field>,
     pub(super) index: Option<Field>,
     pub(super) hash: Vec<(Path, Shape)>,
+    /// With the shape of an entry.
+    pub(super) ignore: Option<(Ignored, Shape)>,
     pub(super) trailer: Option<Expression>,
 }
 
@@ -158,6 +160,8 @@ pub(super) struct Reading<'r, 'a> {
     pub(super) entries: &'r mut Vec<Entry>,
     pub(super) trailer: &'r mut u64,
     pub(super) schema: &'r Schema,
+    /// Receives each listed entry with its content.
+    pub(super) on_entry: &'r mut dyn FnMut(&Group, Entry, Value<'_>),
 }
 
 type Read<T> = Result<T, Misread>;
@@ -343,8 +347,13 @@ impl<'a> Reading<'_, 'a> {
         else {
             return Ok(());
         };
-        let hash = self.schema.hash(&entries.hash, self.context);
-        self.entries.push(Entry { at: Position { index, term }, hash });
+        let mut hash = self.schema.hash(&entries.hash, self.context);
+        if let Some((ignored, shape)) = &entries.ignore {
+            hash ^= self.schema.rest(entry, ignored, *shape, index);
+        }
+        let listed = Entry { at: Position { index, term }, hash };
+        (self.on_entry)(&message.group, listed, entry);
+        self.entries.push(listed);
         Ok(())
     }
 }

@@ -29,7 +29,7 @@ use super::protocol::{Protocol, Quirks};
 use crate::yaml::diagnostic::{FileId, Sink};
 use crate::yaml::document;
 use crate::yaml::source::Source;
-pub use content::may_be_reordered;
+pub use content::may_be_one_entry;
 use frames::program::{ByProgram, Program};
 use frames::{Framing, Interpreter};
 use mapper::Mapper;

@@ -1,8 +1,10 @@
 //! Reads the fields of one kind of message.
 
 use super::{At, Outer, Parser, Types, claims};
+use crate::wire::described::content::{Ignored, Shape};
 use crate::wire::described::mapping::{Entries, Field, Mapping};
 use crate::wire::described::path::{OfRequest, Root, Source};
+use crate::wire::described::step::Step;
 use crate::wire::message::Kind;
 use raftq_common::text::shown;
 
@@ -27,7 +29,8 @@ pub(super) const KEYS: [&str; 16] = [
     "last_index",
 ];
 
-const ENTRY_KEYS: [&str; 7] = ["each", "size", "count", "term", "index", "hash", "trailer"];
+const ENTRY_KEYS: [&str; 8] =
+    ["each", "size", "count", "term", "index", "hash", "ignore", "trailer"];
 
 /// The maps that have the fields of a kind, each with the root of its paths. The first that has a
 /// key counts.
@@ -109,8 +112,10 @@ impl<'v> Parser<'v> {
         found.has_anonymous_leader |= needs_term && mapping.from.is_none();
         found.has_granted_vote |=
             kind == Kind::VoteResponse && mapping.granted.is_some() && mapping.term.is_some();
-        found.has_hash |=
-            mapping.entries.as_ref().is_some_and(|it| !it.hash.is_empty() && it.term.is_some());
+        found.has_hash |= mapping
+            .entries
+            .as_ref()
+            .is_some_and(|it| (!it.hash.is_empty() || it.ignore.is_some()) && it.term.is_some());
         found.has_commit |= kind.is_leaders() && mapping.commit.is_some();
         found.has_timeout_now_term |= kind == Kind::TimeoutNow && mapping.term.is_some();
         mapping
@@ -207,13 +212,34 @@ impl<'v> Parser<'v> {
             at.get(key)
                 .and_then(|it| self.field(&format!("entries.{key}"), &it, Root::Entry, &inner))
         });
+        let ignore = at.get("ignore").map(|it| self.ignored(&it, types));
         let hashed = at.get("hash").map(|it| it.items()).unwrap_or_default();
         let with_shape = |at: &At<'v>| {
-            let (path, of_value) = self.path(at, Root::Entry, types)?;
+            let (mut path, of_value) = self.path(at, Root::Entry, types)?;
+            // With `ignore` all other fields are compared too, so a wrong path hides nothing.
+            path.probe.take_if(|_| ignore.is_some());
             Some((path, self.proto.shape(of_value.as_deref())))
         };
         let hash = hashed.iter().filter_map(with_shape).collect();
         let each = layers.field(how, "entries", &each);
-        Some(Entries { each, size, count, term, index, hash, trailer })
+        Some(Entries { each, size, count, term, index, hash, ignore, trailer })
+    }
+
+    fn ignored(&mut self, at: &At<'v>, types: &Types) -> (Ignored, Shape) {
+        let (mut ignored, reads) = (Ignored::default(), self.claims.reads.len());
+        for item in at.items() {
+            let Some((path, _)) = self.path(&item, Root::Entry, types) else { continue };
+            let steps = path.steps.into_iter().filter(|it| !matches!(it, Step::Scalar(..)));
+            let keys: Option<Vec<_>> =
+                steps.map(|it| if let Step::Key(key) = it { Some(key) } else { None }).collect();
+            match keys.filter(|keys| path.root == Root::Entry && !keys.is_empty()) {
+                Some(keys) => ignored.add(&keys),
+                None => _ = self.wrong::<()>(&item, "expected a field of the entry, such as `a.b`"),
+            }
+        }
+        // These paths are not read.
+        self.claims.reads.truncate(reads);
+        self.found.has_ignore = true;
+        (ignored, self.proto.shape(types[Root::Entry.index()].as_deref()))
     }
 }

@@ -158,6 +158,7 @@ struct Found {
     has_anonymous_leader: bool,
     has_granted_vote: bool,
     has_hash: bool,
+    has_ignore: bool,
     has_commit: bool,
     has_order: bool,
     has_last_index: bool,
@@ -310,6 +311,7 @@ fn read(parser: &mut Parser<'_>) -> Option<Description> {
         quorums: parser.quorums(),
         has_other_connections: others == Some(true),
         hashes_show_order: true,
+        hashes_show_unlisted: parser.found.has_ignore,
         has_last_index: parser.found.has_last_index && !parser.found.has_match_index,
         needs_first_bytes: matches!(framing, Framing::Grpc | Framing::GoRpc | Framing::Gob)
             || parser.found.has_order,

@@ -132,3 +132,36 @@ fn a_quirk_excuses_only_its_own_invariants() {
     let with = |quirk| verdict(&format!("{JSON}quirks: [{quirk}]"), &two_leaders);
     assert_eq!(["learners", "shared_terms"].map(with), ["election_safety", "holds"]);
 }
+
+#[test]
+fn with_ignore_a_difference_in_an_unlisted_field_is_undecided() {
+    let description = JSON.replace("hash: command", "hash: [command, rare], ignore: [sent, a.b]");
+    let with = |key: &str, value| {
+        let entry = json!({ "term": 1, "command": "x", "a": { "b": 1, "c": 2 } });
+        let first =
+            json!({ "type": "add", "id": 1, "term": 1, "at": [6, 1], "commit": 0, "log": [entry] });
+        let mut second = first.clone();
+        second["log"][0][key] = value;
+        [first, second].map(|it| super::sent(1, 0, &it))
+    };
+    for same in [with("sent", json!(3)), with("a", json!({ "c": 2 })), with("index", json!(7))] {
+        assert_eq!(verdict(&description, &same), "holds");
+    }
+    for unsure in [with("new", json!(3)), with("a", json!({ "c": 3 })), with("index", json!(8))] {
+        undecided(&description, &unsure, "add that field to `hash` or `ignore`");
+        assert_eq!(observe(&description, &unsure).finish().warnings.len(), 1);
+    }
+    let changed = with("command", json!("y"));
+    assert_eq!(verdict(&description, &changed), "log_matching");
+    for hash in ["hash: comand, ignore: []", "hash: [], ignore: []"] {
+        undecided(&JSON.replace("hash: command", hash), &changed, "`ignore`");
+    }
+}
+
+#[test]
+fn fields_of_protobuf_are_ignored_by_number() {
+    let description = GRPC.replace("hash: 2", "hash: 2, ignore: 3");
+    let differ = |field| [b"a", b"b"].map(|it| binary(&[], &nested(field, it)));
+    assert_eq!([2, 3].map(|it| verdict(&description, &differ(it))), ["log_matching", "holds"]);
+    undecided(&description, &differ(4), "`ignore`");
+}
