@@ -5,10 +5,12 @@
 //! are removed. The history is cut off at a time, and operations that were pending then count as
 //! unknown. Answered changes become unknown. A change is removed only if it is unknown and no read
 //! can have observed it, since removing one that was observed would create a false contradiction.
+//! A contradiction that `sources` has found comes with its own few operations.
 
 use super::budget::{Budget, BudgetExhausted, Meter};
 use super::operation::{Object, Operation};
 use super::search::{decide, without_unseen};
+use super::sources::{self, Impossible};
 use super::state::{Action, State};
 use crate::history::{Call, Function, Kind};
 use crate::number::to_usize;
@@ -26,6 +28,9 @@ const COPIES: usize = 30_000_000;
 /// The budget of each search, in configurations. All searches together have a budget, too, so more
 /// operations than needed may be shown for a large history.
 const SMALL: usize = 20_000;
+
+/// The budget for showing that a contradiction which needed no search is the first one.
+const EARLIER: usize = 200_000;
 
 /// The most calls that are shown.
 const SHOWN: usize = 200;
@@ -197,17 +202,9 @@ fn bar(line: &Line, from: u64, to: u64) -> String {
 /// The evidence that no order explains the judged operations of this object.
 pub(super) fn of(object: &Object<'_>, meter: &mut Meter<'_>) -> Evidence {
     let all: Vec<Operation<'_>> = object.judged().into_iter().cloned().collect();
-    let (few, blamed, is_shortest) = meter.explain(all.len(), |meter| {
-        let Prefix { operations, blamed, is_shortest } =
-            shortest_prefix(&all, &object.initial, meter);
-        let size = |operation: &Operation<'_>| match &operation.action {
-            Action::ReadSet(elements) | Action::ReadList(elements) => 1 + elements.len() / 16,
-            _ => 1,
-        };
-        let tries = TRIES.min(COPIES / operations.iter().map(size).sum::<usize>());
-        let shrink = Shrink { initial: &object.initial, tries, meter };
-        (shrink.run(operations, &blamed), blamed, is_shortest)
-    });
+    let direct = sources::find(&object.judged(), &object.initial);
+    let Prefix { operations: few, blamed, is_shortest } =
+        meter.explain(all.len(), |meter| reduced(&all, &object.initial, direct.as_ref(), meter));
     let these = match few.len() {
         1 => "It is wrong whatever the other operations did:".to_owned(),
         n => {
@@ -224,6 +221,8 @@ pub(super) fn of(object: &Object<'_>, meter: &mut Meter<'_>) -> Evidence {
              it, and none explains this one, too. {} {these}",
             expected(object, &blamed),
         )
+    } else if let Some(Impossible { why, .. }) = direct {
+        format!("{blame} is impossible. {why} {these}")
     } else {
         format!(
             "No order of the operations explains every response until {blame}; finding the first \
@@ -245,6 +244,42 @@ pub(super) fn of(object: &Object<'_>, meter: &mut Meter<'_>) -> Evidence {
     });
     let anomaly = blamed.call.f.word().to_owned();
     Evidence { object: object.name.clone(), anomaly, summary, lines: lines.collect() }
+}
+
+/// The operations that show the first wrong response. If finding that takes too long, they are
+/// those of `direct`, if there is one.
+fn reduced<'c>(
+    all: &[Operation<'c>],
+    initial: &State,
+    direct: Option<&Impossible<'_, 'c>>,
+    meter: &mut Meter<'_>,
+) -> Prefix<'c> {
+    let of_direct = |direct: &Impossible<'_, 'c>, is_shortest| Prefix {
+        operations: direct.shown.iter().copied().cloned().collect(),
+        blamed: direct.blamed.clone(),
+        is_shortest,
+    };
+    if let Some(direct) = direct {
+        let before = direct.blamed.end.and_then(|end| end.checked_sub(1));
+        let earlier = before.map(|end| upto(all, end)).unwrap_or_default();
+        let earlier: Vec<_> = earlier.iter().collect();
+        let budget = Budget { configurations: EARLIER + earlier.len() };
+        let has_order = meter.within(budget, |meter| decide(&earlier, initial, meter));
+        if has_order != Ok(false) {
+            return of_direct(direct, has_order.is_ok());
+        }
+    }
+    let Prefix { operations, blamed, is_shortest } = shortest_prefix(all, initial, meter);
+    if let Some(direct) = direct.filter(|_| !is_shortest) {
+        return of_direct(direct, false);
+    }
+    let size = |operation: &Operation<'_>| match &operation.action {
+        Action::ReadSet(elements) | Action::ReadList(elements) => 1 + elements.len() / 16,
+        _ => 1,
+    };
+    let tries = TRIES.min(COPIES / operations.iter().map(size).sum::<usize>());
+    let operations = Shrink { initial, tries, meter }.run(operations, &blamed);
+    Prefix { operations, blamed, is_shortest }
 }
 
 /// An operation and its caller, for a sentence.
@@ -301,17 +336,11 @@ fn shortest_prefix<'c>(
 ) -> Prefix<'c> {
     let mut ends: Vec<u64> = all.iter().filter_map(|operation| operation.end).collect();
     ends.sort_unstable();
-    let upto = |end: u64| -> Vec<Operation<'c>> {
-        let begun = all.iter().filter(|operation| operation.begin <= end).cloned();
-        let cut = begun
-            .map(|operation| Operation { end: operation.end.filter(|e| *e <= end), ..operation });
-        cut.filter(|operation| operation.end.is_some() || !operation.action.only_reads()).collect()
-    };
     // A longer history is never easier to explain, so binary search finds the first prefix without
     // an order.
     let mut is_shortest = true;
     let at = ends.partition_point(|end| {
-        let prefix = upto(*end);
+        let prefix = upto(all, *end);
         decide(&prefix.iter().collect::<Vec<_>>(), initial, meter).unwrap_or_else(
             |BudgetExhausted| {
                 is_shortest = false;
@@ -320,12 +349,20 @@ fn shortest_prefix<'c>(
         )
     });
     let end = ends[at.min(ends.len() - 1)];
-    let operations = upto(end);
+    let operations = upto(all, end);
     // If several operations end at that time, blame a read, because changes contradict nothing.
     let ended = operations.iter().filter(|operation| operation.end == Some(end));
     let blamed = ended.max_by_key(|operation| operation.action.only_reads());
     let blamed = blamed.expect("an operation ends then").clone();
     Prefix { operations, blamed, is_shortest }
+}
+
+/// The history as it was at a time.
+fn upto<'c>(all: &[Operation<'c>], end: u64) -> Vec<Operation<'c>> {
+    let begun = all.iter().filter(|operation| operation.begin <= end).cloned();
+    let cut =
+        begun.map(|operation| Operation { end: operation.end.filter(|e| *e <= end), ..operation });
+    cut.filter(|operation| operation.end.is_some() || !operation.action.only_reads()).collect()
 }
 
 struct Shrink<'a, 'w> {

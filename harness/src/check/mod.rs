@@ -13,6 +13,7 @@
 //! state       the states of an object, and the effect of an operation on them
 //! budget      limits the work for a verdict, and reports progress
 //! zones       registers whose values are unique, in n log n
+//! sources     stale reads and lost writes of any register, in n log n
 //! chain       sets, and lists of unique elements, in linear time
 //! counter     counters, by a search that does not go back far
 //! files       trees of files, path by path; path_states: all possible states of one path
@@ -37,6 +38,7 @@ pub(crate) mod objects;
 pub(crate) mod operation;
 mod path_states;
 mod search;
+mod sources;
 pub(crate) mod state;
 mod zones;
 

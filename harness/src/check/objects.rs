@@ -2,7 +2,7 @@
 
 use super::budget::{Ahead, Budget, BudgetExhausted, Meter, Progress, Watch};
 use super::operation::{self, Model, Object};
-use super::{Check, Judgement, Verdict, durable, evidence, insufficient, search};
+use super::{Check, Judgement, Verdict, durable, evidence, insufficient, search, sources};
 use crate::history::Calls;
 use crate::{Result, parallel};
 use raftq_common::check::CheckName;
@@ -104,7 +104,10 @@ fn in_turn(
             Some(ahead) => meter.adopt(&ahead),
             None => search::decide(&object.judged(), &object.initial, meter),
         };
-        match meter.object(i, &object.name, decide) {
+        // Earlier objects may have left no budget at all, and this check needs none.
+        let direct =
+            |error| sources::find(&object.judged(), &object.initial).map(|_| false).ok_or(error);
+        match meter.object(i, &object.name, decide).or_else(direct) {
             Ok(true) => hold += 1,
             Ok(false) => {
                 let other = |meter: &mut Meter<'_>| insufficient::beginning(calls, object, meter);

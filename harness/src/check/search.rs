@@ -20,7 +20,7 @@
 use super::budget::{BudgetExhausted, Meter};
 use super::operation::Operation;
 use super::state::{Action, State, Val, name, step};
-use super::{chain, counter, files, zones};
+use super::{chain, counter, files, sources, zones};
 use crate::number::to_u32;
 use indexmap::IndexSet;
 use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
@@ -39,6 +39,9 @@ pub(super) fn decide(
         zones::decide(operations, initial).or_else(|| chain::decide(operations, initial))
     {
         return Ok(has_order);
+    }
+    if sources::find(operations, initial).is_some() {
+        return Ok(false);
     }
     if let State::Sum(sum) = initial
         && let Some(has_order) = counter::decide(operations, *sum, meter)?

@@ -39,7 +39,7 @@ pub(super) fn operation(
 }
 
 /// Tries every order of every subset of unknown operations.
-fn brute_force(operations: &[Operation<'_>], state: &State, done: u32) -> bool {
+pub(super) fn brute_force(operations: &[Operation<'_>], state: &State, done: u32) -> bool {
     let left = |i: &usize| done & (1 << i) == 0;
     let answered = |i: &usize| operations[*i].end.is_some();
     if !(0..operations.len()).filter(left).any(|i| answered(&i)) {
