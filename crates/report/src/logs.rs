@@ -51,7 +51,7 @@ impl Logs {
         Self { all: all.collect(), until }
     }
 
-    /// The first panic of each node, the earliest first.
+    /// The main panic of each node, the earliest first.
     pub(super) fn panics(&self, nodes: &[String]) -> Vec<PanicInfo> {
         let of_log = |log: &Log| {
             // The files of a run have no secrets.

@@ -74,7 +74,7 @@ pub struct Story {
     pub totals: Vec<Total>,
     /// The violations, the earliest first.
     pub violations: Vec<ViolationInfo>,
-    /// The first panic of each node, the earliest first.
+    /// The main panic of each node, the earliest first.
     pub panics: Vec<PanicInfo>,
     /// What the nodes logged.
     pub logs: LogLines,

@@ -127,7 +127,7 @@ pub struct Summary {
     /// What helps to understand the result.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<String>,
-    /// The first panic in the log of each node.
+    /// For each node, the panic that ended it, or else another one in its log.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub panics: Vec<Panic>,
     /// What rules did to packets.

@@ -17,6 +17,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+/// Begins the lines that raftq writes into a node's log.
+pub(super) const NOTE: &str = "--- raftq:";
+
+/// Begins the note about an exit, and ends it if a correct node may exit then.
+pub(super) const EXITED: &str = "exited by itself";
+pub(super) const EXCUSED: &str = ", which a fault may excuse";
+
 /// The state of a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NodeState {
@@ -280,15 +287,16 @@ impl Node {
         if matches!(self.state, NodeState::Running | NodeState::Paused)
             && let Some(how) = self.machine.ended()
         {
+            let excuse = self.excuses.at(now());
+            let excused = if excuse.is_some() || self.leaving { EXCUSED } else { "" };
             // Errors are ignored: the events below contain this too.
-            let _ = self.note(&format!("exited by itself: {how}"));
+            let _ = self.note(&format!("{EXITED}: {how}{excused}"));
             self.changed(ChangedTo::Down, now(), &format!("exited by itself: {how}"));
             if self.leaving {
                 self.state = NodeState::Down;
             } else {
                 let how_and_log = format!("{how}; its log ends:\n{}", self.log_tail());
                 let (node, name) = (self.index, self.name.clone());
-                let excuse = self.excuses.at(now());
                 let (at, status) = (now(), how.clone());
                 self.deaths.add(Death { node, name, at, status, how: how_and_log, excuse });
                 self.state = NodeState::Died(how);
@@ -319,7 +327,7 @@ impl Node {
             .append(true)
             .open(&self.log)
             .context(|| format!("the log {}", self.log.display()))?;
-        writeln!(log, "--- raftq: {what}").context(|| format!("the log {}", self.log.display()))
+        writeln!(log, "{NOTE} {what}").context(|| format!("the log {}", self.log.display()))
     }
 
     pub(super) fn log(&self) -> &Path {
