@@ -14,7 +14,7 @@ use std::ffi::{OsStr, OsString};
 use std::io::{self, BufRead, BufReader, Write};
 use std::os::fd::OwnedFd;
 use std::os::unix::process::CommandExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
@@ -99,6 +99,11 @@ impl Helper {
         args.extend(with_disk.then(|| format!("--namespace=/proc/{}/ns/mnt", self.pid).into()));
         args.extend(["--".into(), launch.program.into()].into_iter().chain(launch.args));
         Launch { program: raftq().into(), args, ..launch }
+    }
+
+    /// Where this process finds an absolute path among the helper's mounts.
+    pub(crate) fn path_of(&self, path: &Path) -> PathBuf {
+        Path::new(&format!("/proc/{}/root", self.pid)).join(path.strip_prefix("/").unwrap_or(path))
     }
 
     fn kill(&mut self, task: &str, limit: Duration) -> Error {

@@ -1,6 +1,8 @@
 //! Clusters that cannot start: raftq reports the node, the cause and the end of its log, the exit
 //! code shows the kind of problem, and nothing is left running.
 
+use raftq_harness::adapter::Adapter;
+use raftq_harness::cluster::{Cluster, Options, Topology};
 use raftq_harness::owner::Scratch;
 use raftq_testkit::experiment::{Ran, SHORT, root, run_text};
 use std::fs;
@@ -69,6 +71,38 @@ fn a_cluster_that_never_elects() {
     let ran = with_adapter(&silent("sh", "[-c, 'echo alone; exec sleep 60']", BOTH), &[]);
     let words = ["no leader was found within 2s of the start", "n1: ", "n3: ", "alone", "refused"];
     refused(&ran, 5, &words);
+    refused(&ran, 5, &["`start_within`"]);
+}
+
+/// n1 leads after a second, and the other nodes exit if they start before that.
+const JOINING: &str = r#"
+node:
+  program: sh
+  args:
+    - -c
+    - >-
+      cd {{ node.data }}; echo up >own.log; test {{ node.name }} = n1 && sleep 1 && touch leads;
+      test -e {{ nodes[0].data }}/leads && exec sleep 60
+  ports: { peer: 7000 }
+status: { command: [ls, '{{ node.data }}'], leads: "'leads' in text", timeout: 5s }
+variants: { alone: { node: { first_starts_alone: true } } }
+"#;
+
+#[test]
+fn nodes_can_start_after_the_first_one_leads_and_their_log_files_are_kept() {
+    let directory = Scratch::new("rqunit").expect("a directory");
+    let file = directory.path().join("a.yaml");
+    fs::write(&file, JOINING).expect("an adapter");
+    let start = |variant: &str, run: &str| {
+        let adapter = Adapter::load(&format!("{}{variant}", file.display())).expect("an adapter");
+        let directory = directory.path().join(run);
+        Cluster::start(&adapter, &Options { nodes: 3, topology: Topology::Loopback, directory })
+    };
+    let error = start("", "together").expect_err("n2 exits");
+    assert!(error.message.contains("`first_starts_alone: true`"), "{error}");
+    assert_eq!(start(":alone", "alone").expect("a cluster").died(), []);
+    let kept = fs::read_to_string(directory.path().join("alone/node-files/n1-data/own.log"));
+    assert_eq!(kept.expect("a log"), "up\n");
 }
 
 #[test]

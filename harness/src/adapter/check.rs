@@ -5,7 +5,7 @@
 //! a schema cannot express. Every variant is checked, even if it was not requested, by merging it
 //! alone into the plain file.
 
-use super::file::{AdapterFile, NodeFields};
+use super::file::{AdapterFile, NodeFields, StatusFields};
 use super::get;
 use super::package::Package;
 use super::program::numbers;
@@ -13,6 +13,7 @@ use super::request::{RequestSpec, Way};
 use super::template::Templates;
 use super::texts::Template;
 use super::{tree, variant};
+use crate::system::Operation;
 use crate::{Error, Result, schema};
 use raftq_core::wire::described::{self, Mistake};
 use raftq_core::yaml::diagnostic::{Diagnostic, Sink, Span};
@@ -266,6 +267,7 @@ impl<'t> Checker<'t> {
         self.packages(tree, file);
         self.kept_values(tree, file);
         self.node(tree, &file.node);
+        self.first_leader(tree, file);
         for (path, ask) in file.asks() {
             let path: Vec<&str> = path.iter().map(String::as_str).collect();
             let (name, here) = (path.join("."), |key| [&path[..], &[key]].concat());
@@ -308,6 +310,18 @@ impl<'t> Checker<'t> {
                 };
                 self.wrong(node.span, "", &format!("no step keeps `{name}`; {help}"));
             }
+        }
+    }
+
+    /// A node without peers sends no messages that could show its role.
+    fn first_leader(&mut self, tree: &Node, file: &AdapterFile) {
+        if file.node.first_starts_alone
+            && !file.status.as_ref().is_some_and(StatusFields::shows_leader)
+            && !file.operations.contains_key(&Operation::Write)
+        {
+            let path = ["node", "first_starts_alone"];
+            let what = "nothing shows when that node leads; add `status.leads` or a `write`";
+            self.wrong(tree.locate(&path), &path.join("."), what);
         }
     }
 

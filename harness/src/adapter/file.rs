@@ -159,6 +159,9 @@ pub(super) struct NodeFields {
     /// too.
     #[serde(default)]
     pub(super) peer_ports: Vec<String>,
+    /// Starts the other nodes of a new cluster only when the first one leads.
+    #[serde(default)]
+    pub(super) first_starts_alone: bool,
     /// The longest time until all nodes follow one leader.
     #[serde(default = "twenty_seconds")]
     pub(super) start_within: DurationText,
@@ -206,7 +209,7 @@ pub(super) struct Step {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Occasion {
-    /// Once for the cluster, through its first node. The other nodes wait for it.
+    /// Once for the cluster, through its first node. The other nodes run, but their steps wait.
     Once,
     /// Through each node, after it was started without data.
     FirstStart,

@@ -97,6 +97,16 @@ impl Adapter {
         Ok(launch)
     }
 
+    /// Whether the other nodes of a new cluster start only when the first one leads.
+    pub(crate) fn first_starts_alone(&self) -> bool {
+        self.inner.file.node.first_starts_alone
+    }
+
+    /// Where the log files of a node are kept, if they are.
+    pub(crate) fn kept_files_of(&self, node: &NodePlace) -> Option<PathBuf> {
+        Some(self.workdir.as_ref()?.keep_in.as_ref()?.join(format!("{}-data", node.name)))
+    }
+
     /// Whether a node has written a file: into its data directory, or where it was started.
     #[must_use]
     pub fn has_stored(&self, node: &NodePlace) -> bool {

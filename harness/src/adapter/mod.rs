@@ -24,7 +24,7 @@
 //! tls       certificates for https
 //! template  fills in names, keys and values, and evaluates expressions about responses
 //! url       parses the URLs of nodes
-//! request   how a request is written; transport: how it is made
+//! request   how a request is written; transport: how it is made; request_id: its unique id
 //! protos    the methods and types of gRPC
 //! response  what a request returned, and what that means
 //! unmatched counts responses that match no entry of the file
@@ -60,6 +60,7 @@ mod preflight;
 mod program;
 mod protos;
 mod request;
+mod request_id;
 mod response;
 mod running;
 mod secret;
@@ -107,6 +108,7 @@ pub use paths::{Explains, NotFound};
 pub use preflight::Preflight;
 pub use program::Program;
 pub use protos::Protos;
+pub(crate) use request_id::REPEATED_ID;
 pub use running::{Harm, Inspector, ListedMember};
 pub use secret::Secrets;
 pub use status::LeaderSource;

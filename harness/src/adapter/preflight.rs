@@ -6,7 +6,7 @@
 
 use super::paths::Explains;
 use super::response::excerpt;
-use super::{Adapter, NodePlace};
+use super::{Adapter, NodePlace, REPEATED_ID};
 use crate::clock::{Deadline, interrupted, pause};
 use crate::system::{Extra, Operation, Promise, Request, Response, Session};
 use crate::{Error, Result};
@@ -137,6 +137,7 @@ impl Client<'_> {
         };
         let (adapter, word) = (self.plan.adapter, request.word());
         let returns = |what: &str| format!("after `{change}` of one key, `{word}` returns {what}");
+        let is_old = change != "write" && response == Some(Response::Value(Some(OLD.into())));
         let why = match response {
             None => {
                 // A request that the system does not understand may end its nodes, even a read.
@@ -153,7 +154,8 @@ impl Client<'_> {
             Some(Response::Done | Response::Data(_)) => returns("another kind of result"),
         };
         let fields = adapter.not_found().into_iter().filter(|it| it.path != word);
-        let all: Vec<_> = std::iter::once(why).chain(fields.map(|it| it.cause)).collect();
+        let mut all: Vec<_> = std::iter::once(why).chain(fields.map(|it| it.cause)).collect();
+        all.extend(is_old.then(|| REPEATED_ID.to_owned()));
         Err(self.plan.error(&all.join("; ")))
     }
 

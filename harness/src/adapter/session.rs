@@ -4,7 +4,7 @@ use super::file::{ClientRequest, PlainRequest, ResponseRule};
 use super::request::{RequestSpec, Way};
 use super::response::{Interpretation, RawResponse, Unusable, mismatch};
 use super::transport::{self, Arguments, Call, Destination, Transport};
-use super::{Adapter, Inner, NodePlace, bracketed, cluster_fields, url};
+use super::{Adapter, Inner, NodePlace, bracketed, cluster_fields, request_id, url};
 use crate::clock::Deadline;
 use crate::system::{Extra, Failure, Promise, Request, Response, Session};
 use crate::{Error, Result};
@@ -131,7 +131,7 @@ impl NodeSession {
                     return Err(not_done(raw.failure(unusable)));
                 }
             }
-            fields = context! { first => raw.context(&context! {}), ..fields };
+            fields = context! { first => raw.context(&context! {}), ..self.fields(&arguments) };
         }
         let limit = if first.is_some() { deadline.left() } else { limit };
         let interpret = |raw: RawResponse| {
@@ -209,7 +209,9 @@ impl NodeSession {
         let asked: Value =
             arguments.iter().map(|(name, value)| (*name, Value::from_serialize(value))).collect();
         let kept = self.adapter.progress.kept();
-        context! { target => self.target, kept, ..merge_maps([asked, self.cluster.clone()]) }
+        let (request_id, request_number) = request_id::next(self.node.connection.is_none());
+        let rest = merge_maps([asked, self.cluster.clone()]);
+        context! { target => self.target, kept, request_id, request_number, ..rest }
     }
 }
 

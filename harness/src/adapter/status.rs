@@ -27,13 +27,18 @@ pub enum LeaderSource {
     Writes,
 }
 
+impl StatusFields {
+    /// Whether it shows that a node leads.
+    pub(super) fn shows_leader(&self) -> bool {
+        self.leads.is_some() || self.leader.is_some() && self.member.is_some()
+    }
+}
+
 impl Adapter {
     /// The best source that the adapter has.
     #[must_use]
     pub fn leader_source(&self) -> Option<LeaderSource> {
-        let says =
-            |it: &StatusFields| it.leads.is_some() || it.leader.is_some() && it.member.is_some();
-        let reported = self.inner.file.status.as_ref().filter(|it| says(it));
+        let reported = self.inner.file.status.as_ref().filter(|it| it.shows_leader());
         (reported.map(|_| LeaderSource::Status))
             .or(self.protocol.map(|_| LeaderSource::Wire))
             .or(self.has_write().then_some(LeaderSource::Writes))

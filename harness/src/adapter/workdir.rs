@@ -28,7 +28,7 @@ const KEPT_MAX: u64 = 256 << 20;
 pub(super) struct WorkDir {
     path: PathBuf,
     /// Where the files that were created in it are copied to in the end.
-    keep_in: Option<PathBuf>,
+    pub(super) keep_in: Option<PathBuf>,
     _scratch: Scratch,
 }
 

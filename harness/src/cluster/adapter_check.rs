@@ -1,7 +1,7 @@
 //! Tries each request of an adapter on a healthy cluster, for `raftq adapter check`.
 
 use super::Cluster;
-use crate::adapter::Admin;
+use crate::adapter::{Admin, REPEATED_ID};
 use crate::clock::{Deadline, interrupted, pause};
 use crate::history::Kind;
 use crate::system::{Extra, Failure, Operation, Request, Response, Session};
@@ -130,6 +130,10 @@ impl Cluster {
                 let mut all = again.map(|(request, it)| expect(session, request, it, is_stale));
                 result = Some(all.find(Result::is_err).unwrap_or(Ok(())));
             }
+            if matches!((&requests[0].0, &result), (Request::Read { .. }, Some(Ok(())))) {
+                let mut attempt = |key| read_twice(session, key, is_stale);
+                result = Some(attempt("set/twice/a").or_else(|_| attempt("set/again/a")));
+            }
             report((word.to_owned(), result));
         }
         let digest = || match session.call(&Request::Extra(Extra::Digest, Value::Null), LIMIT) {
@@ -138,6 +142,18 @@ impl Cluster {
         };
         report(("digest".into(), self.adapter.has(Extra::Digest).then(digest)));
     }
+}
+
+/// Writes and reads one key twice, to find a read that never changes.
+fn read_twice(session: &mut dyn Session, key: &str, is_stale: bool) -> Result<(), String> {
+    let mut read_back = |value: &str| {
+        let write = Request::Write { key: key.into(), value: value.into() };
+        expect(session, &write, &Response::Done, false)?;
+        let read = Request::Read { key: key.into() };
+        expect(session, &read, &Response::Value(Some(value.into())), is_stale)
+    };
+    read_back("a")?;
+    read_back("b").map_err(|why| format!("after a second write of one key, {why}; {REPEATED_ID}"))
 }
 
 /// A new leader may refuse requests for a moment, and a node's own data may lag.
@@ -209,5 +225,37 @@ fn try_workload(workload: &'static dyn Workload, session: &mut dyn Session) -> R
     match results.iter().find(|(f, _)| !has_succeeded(*f)) {
         Some((f, error)) => Err(format!("{}: {}", f.word(), error.as_deref().unwrap_or_default())),
         None => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// One key, whose reads may all get the response to the first.
+    #[derive(Default)]
+    struct Store {
+        repeats: bool,
+        value: Option<String>,
+        last_read: Option<String>,
+    }
+
+    impl Session for Store {
+        fn call(&mut self, request: &Request, _: Duration) -> Result<Response, Failure> {
+            if let Request::Write { value, .. } = request {
+                self.value = Some(value.clone());
+                return Ok(Response::Done);
+            }
+            self.last_read = self.last_read.take().filter(|_| self.repeats).or(self.value.clone());
+            Ok(Response::Value(self.last_read.clone()))
+        }
+    }
+
+    #[test]
+    fn a_read_that_never_changes_fails_with_advice_on_ids() {
+        let check = |repeats| read_twice(&mut Store { repeats, ..Store::default() }, "k", false);
+        assert_eq!(check(false), Ok(()));
+        let why = check(true).expect_err("the old value");
+        assert!(why.contains("got the value \"a\"") && why.contains("{{ request_id }}"), "{why}");
     }
 }

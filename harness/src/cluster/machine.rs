@@ -1,5 +1,6 @@
 //! The machine that a node runs on: its processes and its data.
 
+use super::log_files;
 use crate::Result;
 use crate::adapter::{Adapter, Joining, NodePlace, Program, raftq};
 use crate::error::Context;
@@ -197,7 +198,21 @@ impl LocalNode {
             .then(|| format!("it was still running {STOP_MAX:?} after SIGTERM, and was killed")))
     }
 
+    /// Call it before the data is removed.
+    fn keep_log_files(&self) {
+        let place = &self.places[self.node];
+        let data = match &self.helper {
+            _ if self.adapter.disk().is_none() => place.data.clone(),
+            Some(helper) if self.is_formatted => helper.path_of(&place.data),
+            _ => return,
+        };
+        if let Some(to) = self.adapter.kept_files_of(place) {
+            log_files::keep(data, to);
+        }
+    }
+
     fn wipe(&mut self) -> Result<()> {
+        self.keep_log_files();
         let NodePlace { name, data, .. } = &self.places[self.node];
         // A disk of its own is formatted at the next start.
         if self.adapter.disk().is_some() {
@@ -216,6 +231,7 @@ impl LocalNode {
 impl Drop for LocalNode {
     fn drop(&mut self) {
         let _ = self.kill();
+        self.keep_log_files();
     }
 }
 

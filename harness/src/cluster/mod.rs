@@ -12,7 +12,8 @@
 //! expected_exits  faults that may make a correct node exit
 //! roles           queries all nodes continuously to find the leader
 //! start_errors    explains why a cluster has not come up
-//! listening       the ports at which a node listens; panics: the first one in its log
+//! listening       the ports at which a node listens
+//! panics          the panic in its log that ended it; log_files: its logs among its data
 //! members         adds, removes and replaces members; leadership and snapshots
 //! ```
 
@@ -21,6 +22,7 @@ mod exit_monitor;
 mod exits;
 mod expected_exits;
 mod listening;
+mod log_files;
 mod machine;
 mod members;
 mod node;
@@ -208,8 +210,14 @@ impl Cluster {
 
     /// Starts every node of a prepared cluster, and waits until all of them follow one leader.
     pub fn start_nodes(&self) -> Result<()> {
-        (0..self.size()).try_for_each(|i| self.restart(i))?;
-        self.wait_until_up("the start")?;
+        for i in 0..self.size() {
+            self.restart(i)?;
+            if i == 0 && self.adapter.first_starts_alone() {
+                let since = format!("the start of only {} (`first_starts_alone`)", self.name(0));
+                self.wait_until_up(&since)?;
+            }
+        }
+        self.wait_until_up("the start").map_err(|error| self.with_advice_on_order(error))?;
         (0..self.size()).try_for_each(|i| self.node(i).sync_after_start())
     }
 
@@ -511,23 +519,11 @@ impl Cluster {
             Err(_) if deadline.passed() => Err(Error::new(format!(
                 "{} within {limit:?} of {since}{}; the last responses of the nodes were\n{}",
                 self.what_is_missing(),
-                self.obstacle().map_or_else(|| self.blamed_on_host(begun), |it| format!(": {it}")),
+                self.why_late(begun, limit),
                 self.last_words()
             ))),
             Err(interrupted) => Err(interrupted),
         }
-    }
-
-    /// Text for an error about a timeout since `begun`, if the host was too busy. Otherwise empty.
-    fn blamed_on_host(&self, begun: Duration) -> String {
-        let starved = self.host.within(begun, now());
-        if !starved.is_notable() {
-            return String::new();
-        }
-        format!(
-            ", but {starved}; end other programs, or give the system more time by `start_within` \
-             in its adapter"
-        )
     }
 
     fn followed_by_all(&self) -> Option<usize> {

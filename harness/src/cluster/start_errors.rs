@@ -1,14 +1,14 @@
 //! Explains why a cluster has not come up: a node has exited, or no leader was found.
 
+use super::node::NOTE;
 use super::{Cluster, NodeState};
 use crate::Error;
 use crate::adapter::{LeaderSource, NOT_DONE};
+use crate::clock::now;
+use std::time::Duration;
 
 /// The exit status of a program that completed successfully, which a node should never do.
 const SUCCESS: &str = "exit status: 0";
-
-/// Begins the lines that raftq writes into a node's log.
-const NOTE: &str = "--- raftq:";
 
 /// How a program is kept in the foreground.
 const FOREGROUND: &str =
@@ -31,6 +31,42 @@ impl Cluster {
         };
         let panic = self.first_panic(i).map_or(String::new(), |it| format!("\n  {it}"));
         Error::new(format!("{name} exited by itself: {how}{help}; its log ends\n{tail}{panic}"))
+    }
+
+    /// Adds advice to the error of a first start in which only later nodes have failed.
+    pub(super) fn with_advice_on_order(&self, mut error: Error) -> Error {
+        let leads = |i| self.roles.fresh(i).is_some_and(|it| it.leads);
+        let has_failed = |i| match self.state(i) {
+            NodeState::Died(_) => true,
+            _ => leads(0) && !self.roles.follows(i, 0),
+        };
+        if !error.is_interruption()
+            && !self.adapter.first_starts_alone()
+            && self.state(0) == NodeState::Running
+            && (1..self.size()).any(has_failed)
+        {
+            error.message = format!(
+                "{}\n  If nodes can join only when {} leads, set `first_starts_alone: true` in \
+                 `node` of the adapter",
+                error.message.trim_end(),
+                self.name(0)
+            );
+        }
+        error
+    }
+
+    /// Continues the error for a wait since `begun` that has reached its `limit`.
+    pub(super) fn why_late(&self, begun: Duration, limit: Duration) -> String {
+        const MORE: &str = "give the system more time by `start_within` in its adapter";
+        let (obstacle, starved) = (self.obstacle(), self.host.within(begun, now()));
+        if obstacle.is_none() && starved.is_notable() {
+            return format!(", but {starved}; end other programs, or {MORE}");
+        }
+        let obstacle = obstacle.map_or(String::new(), |it| format!(": {it}"));
+        if self.is_adopted || limit != self.adapter.start_within() {
+            return obstacle;
+        }
+        format!("{obstacle}; if the nodes are only slow, {MORE}")
     }
 
     /// What keeps the nodes from following one leader, as far as raftq sees it.

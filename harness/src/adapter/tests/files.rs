@@ -131,3 +131,11 @@ fn variants_add_their_arguments_and_the_last_one_counts_for_the_rest() {
     assert_eq!(launch.args, ["one", "two"]);
     assert_eq!(launch.env, [("X".to_owned(), "b".to_owned())]);
 }
+
+#[test]
+fn a_node_that_starts_alone_has_to_show_that_it_leads() {
+    let node = "node: { program: sh, ports: { peer: 1 }, first_starts_alone: true }\n";
+    let error = read(node, &[]).expect_err("no status");
+    assert!(error.message.contains("node.first_starts_alone: nothing shows"), "{error}");
+    assert!(read(&format!("{node}operations:\n{WRITE}"), &[]).is_ok());
+}

@@ -160,3 +160,29 @@ fn a_connection_that_was_closed_between_calls_costs_no_second_request() {
     );
     assert!(no_connection(&listener));
 }
+
+#[test]
+fn each_request_has_its_own_id_and_number() {
+    let (bodies, received) = mpsc::channel::<serde_json::Value>();
+    let (port, server, _listener) = serve(2, move |_, stream| {
+        for _ in 0..2 {
+            let asked = asked(stream);
+            let (_, body) = asked.split_once("\r\n\r\n").expect("a body");
+            bodies.send(body.parse().expect("JSON")).expect("the test waits");
+            stream.write_all(OK).expect("the client waits");
+        }
+        2
+    });
+    let call = "put: /, body: { id: '{{ request_id }}', n: '{{ request_number }}' }, \
+                answers: [{ is: done }]";
+    let text = format!("  write: {{ promise: linearizable, first: {{ {call} }}, {call} }}");
+    let adapter = read(&own(&text), &[]).expect("an adapter");
+    for _ in 0..2 {
+        assert_eq!(session(&adapter, port).call(&write(), LIMIT), Ok(Response::Done));
+    }
+    assert_eq!(server.join().expect("a server"), 4);
+    for pair in received.iter().collect::<Vec<_>>().windows(2) {
+        assert!(pair[0]["id"].as_str() < pair[1]["id"].as_str(), "{pair:?}");
+        assert!(pair[0]["n"].as_u64() < pair[1]["n"].as_u64(), "{pair:?}");
+    }
+}

@@ -23,6 +23,7 @@ mod resp;
 use super::Inner;
 use super::connect::{Connection, Refusal};
 use super::request::{Body, RequestSpec, Way};
+use super::request_id;
 use super::response::RawResponse;
 use super::texts::Template;
 use crate::system::Failure;
@@ -123,6 +124,10 @@ impl Call<'_> {
         let mut open = vec![&mut filled];
         while let Some(value) = open.pop() {
             match value {
+                serde_json::Value::String(text) if request_id::is_number(text) => {
+                    let number = self.fill(&Template(std::mem::take(text)))?;
+                    *value = number.parse().map_err(not_sent)?;
+                }
                 serde_json::Value::String(text) => {
                     *text = self.fill(&Template(std::mem::take(text)))?;
                 }

@@ -10,6 +10,8 @@ node:
   args: ["--id={{ node.index }}", "--dir={{ node.data }}", "--raft={{ node.peer }}", "--api={{ node.client }}",
          "--peers={{ peers | map(attribute='peer') | join(',') }}"]
   ports: { peer: 7000, client: 8000 }      # without `client`, one port serves both
+  # first_starts_alone: true               # if the others can join only when the first node leads
 
 # A read from a node's own data has the promise `stale`. A response that matches no entry of `answers`
 # is unknown. `not done` means that a write will never take effect. Without operations, raftq tests elections.
+# If requests need a unique ID, use {{ request_id }} or {{ request_number }}.
