@@ -7,12 +7,12 @@ use raftq_common::Error;
 use raftq_common::time::Nanos;
 use raftq_control::status::Status;
 use raftq_core::rules::duration;
-use raftq_hunt::retest::{self, Retest};
-use raftq_scenario::Replacements;
 use raftq_hunt::campaign::Hunt;
 use raftq_hunt::fault_names;
 use raftq_hunt::move_choice::MoveSelection;
+use raftq_hunt::retest::{self, Retest};
 use raftq_hunt::shrink::Shrink;
+use raftq_scenario::Replacements;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 

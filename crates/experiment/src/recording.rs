@@ -35,7 +35,7 @@ impl Experiment {
         Ok((sample(&self.directory, cluster, recorder)?, logs))
     }
 
-    /// Copies those logs into the directory, and returns the first panic of each node.
+    /// Copies those logs into the directory, and returns the panic of each node.
     pub(super) fn read_logs(
         &self,
         logs: &NodeLogs,

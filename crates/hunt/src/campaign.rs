@@ -10,7 +10,6 @@ mod confirm;
 mod record;
 mod resume;
 
-use confirm::Suspicion;
 use super::fault::{self, Fault};
 use super::finds::{self, Known, ViolatingRun};
 use super::jobs::Jobs;
@@ -19,6 +18,7 @@ use super::runs::{Ended, Runs, violated};
 use super::space::{Plan, Space};
 use super::state::{State, whole_line};
 use super::{episodes, page, survey};
+use confirm::Suspicion;
 use fastrand::Rng;
 use raftq_common::clock::{now, since};
 use raftq_common::{Error, clock};
@@ -155,12 +155,12 @@ impl Hunt {
     }
 
     /// Opens the directory, and does all that comes before the first run. Also returns how many
-    /// finds are not new, and whether the hunt has had runs before.
+    /// finds are not new.
     fn open(
         &self,
         space: &mut Space,
         status: &mut Status,
-    ) -> Result<(State, Runs<Plan>, (usize, bool)), Error> {
+    ) -> Result<(State, Runs<Plan>, usize), Error> {
         let mut cluster = space.setups[0]["cluster"].clone();
         if let Some((wanted, _)) = &self.running {
             cluster["running"] = serde_json::json!(wanted.target);
@@ -169,7 +169,10 @@ impl Hunt {
         state.known = self.known.as_deref().map(Known::read).transpose()?.unwrap_or_default();
         let mut runs = Runs::new(&self.out, self.run_timeout)?;
         self.resume(&mut state, &mut runs, status)?;
-        let before = (state.new_finds(), state.count() > 0);
+        let before = state.new_finds();
+        if state.count() > 0 {
+            status.say(&format!("going on after run {} in {}", state.count(), self.out.display()));
+        }
         state.save(&self.out)?;
         self.find_protocol(space, &mut state, &mut runs, status)?;
         // The user may have corrected the description since these runs were planned.
@@ -197,7 +200,7 @@ impl Hunt {
         options: &[String],
     ) -> Result<u8, Error> {
         space.remarks().for_each(|remark| status.say(remark));
-        let (mut state, mut runs, (known, is_resumed)) = self.open(space, status)?;
+        let (mut state, mut runs, known) = self.open(space, status)?;
         if let Some(fleet) = self.fleet.clone() {
             runs.use_fleet(fleet, self.jobs)?;
         }
@@ -207,9 +210,6 @@ impl Hunt {
         let faults = fault::list(space.faults.iter().copied());
         let count = runs.capacity().map_or_else(|| jobs.text(), |it| format!("{it} at a time"));
         status.say(&format!("hunting, {count}; Ctrl-C ends it. Faults: {faults}"));
-        if is_resumed {
-            status.say(&format!("going on after run {} in {}", state.count(), self.out.display()));
-        }
         let (earlier, mut last_error) = (state.count(), None);
         let mut waiting = VecDeque::from(state.planned.clone());
         let (mut began, mut failures) = (now(), FAILURES_MAX - 2);
@@ -269,9 +269,9 @@ impl Hunt {
             {
                 return Err(error.clone());
             }
-            let begun = episodes::begun(&ended.run(), None);
+            let episodes = episodes::begun(&ended.run(), None);
             status.say(&self.record(&mut state, &plan, &ended)?);
-            suspicions.extend(Suspicion::of_last(&state, &plan, begun)?);
+            suspicions.extend(Suspicion::of_last(&state, &plan, episodes)?);
             self.save(space, &mut state, status)?;
             if has_to_end(no_room, self.left_fault(&ended), &state, status)? {
                 break;
@@ -438,7 +438,9 @@ fn has_to_end(
     let fault = fault.map(|why| Error::with_hint(ends(why), "check the nodes"));
     match (limit, fault) {
         (None, None) => return Ok(false),
-        (_, Some(error)) if state.new_finds() == 0 && state.suspicions.is_empty() => return Err(error),
+        (_, Some(error)) if state.new_finds() == 0 && state.suspicions.is_empty() => {
+            return Err(error);
+        }
         (_, Some(error)) => status.warn(&error.to_string()),
         (Some(why), None) => status.warn(&ends(why)),
     }

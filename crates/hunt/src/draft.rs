@@ -115,7 +115,10 @@ impl Draft {
         let mut all = tree.as_object().cloned().unwrap_or_default();
         all.retain(|_, value| !value.is_null());
         for key in ["load", "phases", "rules", "steps"] {
-            all.get_mut(key).into_iter().filter(|it| !it.is_array()).for_each(|it| *it = json!([it]));
+            all.get_mut(key)
+                .into_iter()
+                .filter(|it| !it.is_array())
+                .for_each(|it| *it = json!([it]));
         }
         let read = serde_json::from_value(all.into());
         read.map_err(|e| Error::input(format!("raftq cannot change this scenario: {e}")))

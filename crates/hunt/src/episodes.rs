@@ -2,11 +2,11 @@
 
 use super::step::one_or_list;
 use super::yaml;
+use raftq_results::facts::Fact;
+use raftq_results::stored_run::StoredRun;
 use serde_json::{Map, Value, json};
 use std::ops::Range;
 use std::path::Path;
-use raftq_results::facts::Fact;
-use raftq_results::stored_run::StoredRun;
 
 /// A step of any scenario, also one that a user has written.
 #[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]

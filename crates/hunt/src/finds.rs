@@ -1,19 +1,19 @@
 //! The violations of a hunt: which move is to blame, which of them are the same bug, and which are
 //! known.
 
-use super::fault::Fault;
 use super::draft::Draft;
+use super::fault::Fault;
 use super::retest::files;
 use super::runs::{FIND_NOTE, violated};
-use super::symptom::{Symptom, evidence_of, is_within};
-use raftq_experiment::notes::IN_MEMORY;
-use raftq_scenario::Replacements;
 use super::space::Plan;
+use super::symptom::{Symptom, evidence_of, is_within};
 use raftq_common::Error;
+use raftq_experiment::notes::IN_MEMORY;
 use raftq_harness::{input, text};
 use raftq_report::cause::time_of;
 use raftq_report::headline;
 use raftq_results::verdict_stored::Summary;
+use raftq_scenario::Replacements;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -66,7 +66,7 @@ pub(super) struct ViolatingRun {
     /// Whether the power failed on raftq's strict disk, or on ext4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) is_strict: Option<bool>,
-    /// The first panic of each node in its run.
+    /// The panic of each node in its run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) panics: Vec<String>,
     /// The name and the description of each violation. The first names the find.
@@ -74,7 +74,7 @@ pub(super) struct ViolatingRun {
     pub(super) symptoms: Vec<(String, String)>,
     /// Whether nodes that store nothing were restarted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    forgets: bool,
+    pub(super) forgets: bool,
     /// Why it does not count as a find, if it does not.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(super) doubt: String,
@@ -196,7 +196,11 @@ fn forgets(summary: &Summary, family: &str) -> bool {
 }
 
 fn name(what: &str, after: &str) -> String {
-    if after.is_empty() || what == NOTHING_STORED { what.into() } else { format!("{what} after {after}") }
+    if after.is_empty() || what == NOTHING_STORED {
+        what.into()
+    } else {
+        format!("{what} after {after}")
+    }
 }
 
 /// The name of the find whose scenario has only the faults that it needs.

@@ -35,8 +35,11 @@ pub(super) fn save(state: &State, out: &Path) -> Result<(), Error> {
     };
     let is_state = |name: &&String| GOALS.iter().all(|(goal, _)| goal != name);
     let mut causes = Vec::new();
-    for (word, runs) in [("", &state.found), ("suspicion: ", &state.suspicions), ("fixed: ", &state.fixed)] {
-        causes.extend(by_bug(runs).iter().map(|(name, all)| row(&format!("{word}{name}"), all, out)));
+    for (word, runs) in
+        [("", &state.found), ("suspicion: ", &state.suspicions), ("fixed: ", &state.fixed)]
+    {
+        causes
+            .extend(by_bug(runs).iter().map(|(name, all)| row(&format!("{word}{name}"), all, out)));
     }
     let view = context! {
         adapter => text(&state.cluster["adapter"]),

@@ -54,7 +54,7 @@ impl Race<'_> {
         deadline: Option<Deadline>,
         decide: impl Fn(&Trials) -> Option<bool>,
     ) -> Result<(), Error> {
-        let is_over = || interrupted() || deadline.is_some_and(|it| it.passed());
+        let is_over = || interrupted() || deadline.is_some_and(Deadline::passed);
         while !is_over() && all.iter().all(|it| it.is_good != Some(true)) {
             self.fill(all)?;
             if !self.runs.is_active() || all.iter().all(|it| it.is_good.is_some()) {

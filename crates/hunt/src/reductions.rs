@@ -26,7 +26,10 @@ pub(super) fn all(scenario: &Draft, check: &str) -> Vec<(String, Draft)> {
         all.add(format!("with {fewer} of {nodes} nodes"), |it| {
             it.cluster.nodes = Some(Count::of(fewer));
             let gone: Vec<Value> = (fewer + 1..=nodes).map(|i| format!("n{i}").into()).collect();
-            it.rules.iter_mut().flat_map(|it| it.rest.values_mut()).for_each(|it| forget(it, &gone));
+            it.rules
+                .iter_mut()
+                .flat_map(|it| it.rest.values_mut())
+                .for_each(|it| forget(it, &gone));
         });
     }
     all.fewer_activations();
@@ -178,7 +181,12 @@ impl Reductions<'_> {
         self.shorter_phase("warm_up", 1000, |it| &mut it.warm_up);
     }
 
-    fn shorter_phase(&mut self, key: &str, default: u64, time: fn(&mut Draft) -> &mut Option<Time>) {
+    fn shorter_phase(
+        &mut self,
+        key: &str,
+        default: u64,
+        time: fn(&mut Draft) -> &mut Option<Time>,
+    ) {
         let now = time(&mut self.scenario.clone()).as_ref().and_then(Time::ms).unwrap_or(default);
         for less in [500, now / 2000 * 1000].into_iter().filter(|less| (500..now).contains(less)) {
             let less = Time::of(less);

@@ -93,7 +93,8 @@ impl Shrink {
         before: Trials,
         is_fair: bool,
     ) -> Result<(), Error> {
-        let (run, evidence) = (self.out.join("run"), best.evidence.as_ref().expect("it has failed"));
+        let (run, evidence) =
+            (self.out.join("run"), best.evidence.as_ref().expect("it has failed"));
         let summary = evidence.result.as_ref().map_err(Clone::clone)?;
         let name = finds::name_of(symptom, &best.scenario, summary);
         evidence.keep_find(&run, &name)?;
@@ -113,7 +114,8 @@ impl Shrink {
         write(&self.out.join("diagram.txt"), &diagram)?;
         let cause = figure(&run, summary, &symptom.check, None).unwrap_or(diagram);
         write(&self.out.join("cause.txt"), &cause)?;
-        let [again, retest] = ["run", "retest"].map(|it| privileged(&[it, &file.to_string_lossy()]));
+        let [again, retest] =
+            ["run", "retest"].map(|it| privileged(&[it, &file.to_string_lossy()]));
         status::print(&format!("\n{text}\n{cause}\n  again     {again}\n  fixed?    {retest}\n"));
         status::print(&format!("  report    {}/report.html\n", run.display()));
         Ok(())
@@ -133,8 +135,11 @@ impl Shrink {
         };
         let Some(symptom) = all.iter().find(is_meant) else {
             let names: Vec<&str> = all.iter().map(|it| it.name.as_str()).collect();
-            let what =
-                if all.is_empty() { "nothing".into() } else { format!("only {}", names.join(", ")) };
+            let what = if all.is_empty() {
+                "nothing".into()
+            } else {
+                format!("only {}", names.join(", "))
+            };
             return Err(Error::input(format!("{} has violated {what}", self.run.display())));
         };
         if self.out.read_dir().is_ok_and(|mut files| files.next().is_some()) {
@@ -200,7 +205,8 @@ impl Search<'_> {
         let (mut pooled, mut best) = (first.trials, first.scenario.clone());
         let Trials { runs, violated, .. } = pooled;
         self.race.status.say(&format!("{violated} of {runs}. Ctrl-C keeps the smallest so far"));
-        let (mut undone, mut kept, deadline) = (HashSet::new(), vec![first], self.deadline(REDUCING));
+        let (mut undone, mut kept, deadline) =
+            (HashSet::new(), vec![first], self.deadline(REDUCING));
         while !deadline.passed() && !interrupted() {
             write(&self.shrink.out.join(SCENARIO), &best.file(None))?;
             let (rate, most) = (pooled.rate(), self.shrink.runs);
@@ -212,7 +218,8 @@ impl Search<'_> {
             if all.is_empty() {
                 return Ok((kept, true));
             }
-            let decide = |it: &Trials| it.decide(rate).or((it.runs == most).then(|| it.is_kept(rate)));
+            let decide =
+                |it: &Trials| it.decide(rate).or((it.runs == most).then(|| it.is_kept(rate)));
             self.race.run(&mut all, Some(deadline), decide)?;
             for (attempt, series) in attempts.into_iter().zip(all) {
                 let Some(is_kept) = series.is_good else { continue };
@@ -220,7 +227,8 @@ impl Search<'_> {
                 let word = if is_kept { "kept" } else { "undone" };
                 self.race.status.say(&format!("{word:6}  {violated} of {runs}  {}", attempt.0));
                 if is_kept {
-                    (pooled.violated, pooled.rounds) = (pooled.violated + violated, pooled.rounds + rounds);
+                    (pooled.violated, pooled.rounds) =
+                        (pooled.violated + violated, pooled.rounds + rounds);
                     best.clone_from(&series.scenario);
                     kept.push(series);
                 } else {
@@ -270,7 +278,9 @@ fn untried(best: &Draft, symptom: &Symptom, undone: &HashSet<Attempt>) -> Vec<(A
     let (mut all, mut texts) = (reductions::all(best, &symptom.check), HashSet::new());
     // A cluster that is slow without a fault may only have a busy host.
     let needs_fault = symptom.is_about_time() && best.actions().next().is_some();
-    all.retain(|(_, it)| texts.insert(it.file(None)) && (!needs_fault || it.actions().next().is_some()));
+    all.retain(|(_, it)| {
+        texts.insert(it.file(None)) && (!needs_fault || it.actions().next().is_some())
+    });
     let attempt = |(i, (what, scenario)): (usize, &(String, Draft))| {
         let alike = |some: &[(String, Draft)]| some.iter().filter(|it| it.0 == *what).count();
         let attempt = (what.clone(), alike(&all[..i]), alike(&all));

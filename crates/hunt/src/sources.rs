@@ -63,7 +63,8 @@ fn stamp(path: &Path) -> u64 {
             seen += 1;
         }
     }
-    let parts = |it: std::fs::Metadata| [it.len(), (it.mtime() << 30 | it.mtime_nsec()).cast_unsigned()];
+    let parts =
+        |it: std::fs::Metadata| [it.len(), (it.mtime() << 30 | it.mtime_nsec()).cast_unsigned()];
     files.iter().flat_map(std::fs::metadata).flat_map(parts).fold(0, u64::wrapping_add)
 }
 

@@ -2,7 +2,6 @@
 
 mod result;
 
-use super::sources::Sources;
 use super::attempts::Reachability;
 use super::fault::Fault;
 use super::finds::{self, Known, ViolatingRun};
@@ -11,6 +10,7 @@ use super::move_choice::Chosen;
 use super::moves;
 use super::runs::write;
 use super::situations::{GOALS, Observations};
+use super::sources::Sources;
 use super::space::{Measured, Plan};
 use raftq_common::Error;
 use raftq_control::status::Status;

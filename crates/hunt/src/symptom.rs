@@ -44,7 +44,9 @@ impl Symptom {
             name: alarm.invariant.word().into(),
             check: invariants.into(),
             detail: alarm.said.clone(),
-            at: Some(Duration::try_from_secs_f64(start + alarm.at_s).map_or(0, |it| Nanos::from(it).0)),
+            at: Some(
+                Duration::try_from_secs_f64(start + alarm.at_s).map_or(0, |it| Nanos::from(it).0),
+            ),
         });
         let mut all: Vec<Self> = of_wire.collect();
         let has_alarms = !all.is_empty();

@@ -34,7 +34,9 @@ fn of_facts(facts: impl Iterator<Item = TimedFact>, until_ns: u64) -> Vec<Round>
             {
                 Some("acted")
             }
-            Fact::Waited { what, came, took_ns, .. } if run_ns.saturating_sub(took_ns) <= until_ns => {
+            Fact::Waited { what, came, took_ns, .. }
+                if run_ns.saturating_sub(took_ns) <= until_ns =>
+            {
                 let is_event = !["time", "heal"].contains(&what.as_str());
                 (came && is_event && run_ns.saturating_add(EFFECT_NS) < until_ns).then_some("came")
             }
@@ -72,7 +74,8 @@ impl Sample {
     pub(super) fn rate(&self) -> Option<(u64, u64)> {
         let (trigger, failed) = (self.trigger(), self.failed.len() as u64);
         let passed = self.passed.iter().filter(|it| it.is_superset(&trigger)).count() as u64;
-        (failed > 0).then_some((failed, if trigger.is_empty() { self.runs } else { failed + passed }))
+        (failed > 0)
+            .then_some((failed, if trigger.is_empty() { self.runs } else { failed + passed }))
     }
 }
 

@@ -274,7 +274,9 @@ fn cluster(reader: &mut Reader<'_>, node: &Node) -> Option<ClusterFields> {
         upgrade_to: reader.field(&object, "upgrade_to", Reader::text).map(|variant| variant.value),
         group: reader.field(&object, "group", Reader::text).map(|group| group.value),
         optional: reader.field(&object, "optional", Reader::node_names).unwrap_or_default(),
-        default_protocol: reader.field(&object, "default_protocol", Reader::text).map(|it| it.value),
+        default_protocol: reader
+            .field(&object, "default_protocol", Reader::text)
+            .map(|it| it.value),
         protocol: reader
             .field(&object, "protocol", raftq_core::rules::read_protocol)
             .map(|it| it.value),

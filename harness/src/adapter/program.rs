@@ -53,7 +53,11 @@ impl Adapter {
         command.args(args).envs(env.filter_map(|(name, it)| Some((name, fill(&it.0)?))));
         let run = || command::run(command, None, directory.as_deref(), LIMIT);
         let raw = (!args.is_empty()).then(run).and_then(std::result::Result::ok);
-        Program { path: path.display().to_string(), version: raw.as_ref().and_then(version), files: Vec::new() }
+        Program {
+            path: path.display().to_string(),
+            version: raw.as_ref().and_then(version),
+            files: Vec::new(),
+        }
     }
 
     /// If the binary is older than the adapter's `min_version`, says so, with a way out.

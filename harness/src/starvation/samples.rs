@@ -173,7 +173,8 @@ impl Starved {
     /// sleeping threads soon then, so `starved_ns` may be small.
     #[must_use]
     pub fn is_full(&self) -> bool {
-        self.pressure_ns.is_some_and(|it| it > self.of_ns / 10 * 9) || self.starved_ns > self.of_ns / 3
+        self.pressure_ns.is_some_and(|it| it > self.of_ns / 10 * 9)
+            || self.starved_ns > self.of_ns / 3
     }
 
     /// Whether the host was starved for long enough to report it.

@@ -20,6 +20,7 @@ use super::fast_clocks::FastClocks;
 use super::rejoins::Rejoined;
 use crate::Experiment;
 use crate::partitions::Partition;
+use liveness::doubts::Recorded;
 use raftq_common::check::CheckName;
 use raftq_common::time::Nanos;
 use raftq_harness::adapter::{LeaderSource, Program};
@@ -33,7 +34,6 @@ use raftq_results::gap::{Gap, Missing};
 use raftq_results::outcome::Outcome;
 use raftq_results::run_record::{Checked, RunRecord};
 use raftq_results::sampler::Reported;
-use liveness::doubts::Recorded;
 use raftq_results::stored_run::StoredRun;
 use raftq_results::timeline::Timeline;
 use raftq_results::verdicts::CheckVerdict;
@@ -119,7 +119,7 @@ pub struct Findings {
     pub several_leaders: Option<&'static str>,
     /// What helps to understand the result.
     pub notes: Vec<String>,
-    /// The first panic of each node.
+    /// The panic of each node.
     pub panics: Vec<Panic>,
     /// Whether the user ended the run early.
     pub interrupted: bool,
@@ -280,7 +280,8 @@ impl Recording<'_> {
         let Self { run, found, start, .. } = self;
         let (scenario, mut all) = (&run.scenario, Vec::new());
         if run.wants(CheckName::Recovers) {
-            let recovers = self.doubted(liveness::recovers(found), liveness::recovery_window(found));
+            let recovers =
+                self.doubted(liveness::recovers(found), liveness::recovery_window(found));
             all.push(Checked::new(CheckName::Recovers, recovers));
         }
         all.extend(found.rejoined.as_ref().map(|it| it.checked(found.replicas.as_ref())));

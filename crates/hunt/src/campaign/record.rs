@@ -20,7 +20,12 @@ use std::path::Path;
 
 impl Hunt {
     /// Takes in the result of a run, and describes it in a line.
-    pub(super) fn record(&self, state: &mut State, plan: &Plan, ended: &Ended) -> Result<String, Error> {
+    pub(super) fn record(
+        &self,
+        state: &mut State,
+        plan: &Plan,
+        ended: &Ended,
+    ) -> Result<String, Error> {
         let (number, seconds) = (state.count() + 1, state.seconds);
         state.planned.retain(|it| it != plan);
         let host = ended.host.as_ref().map_or(String::new(), |host| format!(" on {host}"));
@@ -54,9 +59,9 @@ impl Hunt {
         };
         let count = state.runs.entry(word.into()).or_default();
         *count += 1;
-        if let Some(why) =
-            why.as_ref().filter(|_| !["violated", SUSPECTED].contains(&word) && *count <= DIRECTORIES_MAX as u64)
-        {
+        if let Some(why) = why.as_ref().filter(|_| {
+            !["violated", SUSPECTED].contains(&word) && *count <= DIRECTORIES_MAX as u64
+        }) {
             let text = format!("{why}\n\n{}", yaml::text(&plan.scenario));
             write(&self.out.join(format!("{number}-{word}.txt")), &text)?;
             if ended.result.is_ok() {

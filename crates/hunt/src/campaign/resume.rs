@@ -40,11 +40,19 @@ impl Hunt {
         status.say(&format!("{file} has changed; the earlier finds are tested first"));
         let (effort, mut results) =
             (Effort { runs: None, jobs: self.jobs, lasts: RETEST_MAX }, BTreeMap::new());
-        for (name, all) in [&state.found, &state.suspicions].into_iter().flat_map(|it| finds::by_bug(it)) {
+        for (name, all) in
+            [&state.found, &state.suspicions].into_iter().flat_map(|it| finds::by_bug(it))
+        {
             let shrunk = all.iter().find_map(|it| self.shrunk(it));
             let file = shrunk.map_or_else(|| self.as_found(all[0]), Ok)?;
-            let tally = effort.test(&file, runs, &self.out.join(format!("{}-again", all[0].name)))?;
-            status.say(&format!("{}: {}; {}", tally.verdict().word(), shown(&name), tally.reason()));
+            let tally =
+                effort.test(&file, runs, &self.out.join(format!("{}-again", all[0].name)))?;
+            status.say(&format!(
+                "{}: {}; {}",
+                tally.verdict().word(),
+                shown(&name),
+                tally.reason()
+            ));
             results.extend(all.iter().map(|it| (it.run(), (tally.verdict(), tally.reason()))));
         }
         if interrupted() {

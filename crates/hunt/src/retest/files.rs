@@ -67,7 +67,8 @@ fn scenarios_below(directory: &Path, depth: u8) -> Result<Vec<PathBuf>, Error> {
     let visible = entries.filter(|it| !it.file_name().to_string_lossy().starts_with('.'));
     let mut all = Vec::new();
     for path in visible.map(|it| it.path()) {
-        let is_yaml = |it: &std::ffi::OsStr| ["yaml", "yml"].iter().any(|own| it.eq_ignore_ascii_case(own));
+        let is_yaml =
+            |it: &std::ffi::OsStr| ["yaml", "yml"].iter().any(|own| it.eq_ignore_ascii_case(own));
         if path.is_dir() && depth > 1 {
             all.extend(scenarios_below(&path, depth - 1)?);
         } else if path.extension().is_some_and(is_yaml) && may_be_scenario(&path) {

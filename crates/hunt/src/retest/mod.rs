@@ -80,7 +80,10 @@ impl Retest {
             (result["file"], result["name"]) = (json!(case.check), file.name().into());
             (result["verdict"], result["reason"]) = (word.into(), tally.reason().into());
             results.push(result);
-            cases.push((Finding { detail: format!("{word}: {}", case.detail), ..case }, since(began)));
+            cases.push((
+                Finding { detail: format!("{word}: {}", case.detail), ..case },
+                since(began),
+            ));
         }
         let all = json!({ "raftq_retest": VERSION, "finds": results });
         write(&out.join(RESULTS), &format!("{all:#}\n"))?;
@@ -100,7 +103,10 @@ impl Retest {
         for path in &self.paths {
             let (finds, others) = files::collect(path, &self.replace)?;
             for other in others {
-                status.warn(&format!("{} has no `find`, and is not run", shown(&other.to_string_lossy())));
+                status.warn(&format!(
+                    "{} has no `find`, and is not run",
+                    shown(&other.to_string_lossy())
+                ));
             }
             all.extend(finds);
         }
@@ -117,7 +123,8 @@ fn finding(path: String, tally: &Tally, evidence: &Path) -> Finding {
     let mut lines = vec![tally.reason()];
     lines.extend((!tally.evidence.is_empty()).then(|| first_line(&tally.evidence)));
     lines.extend(tally.others.iter().map(|name| format!("also violated: {}", shown(name))));
-    lines.extend(evidence.exists().then(|| format!("report    {}/report.html", evidence.display())));
+    lines
+        .extend(evidence.exists().then(|| format!("report    {}/report.html", evidence.display())));
     let verdict = match tally.verdict() {
         Verdict::Fixed if tally.others.is_empty() => CheckVerdict::Holds,
         Verdict::NotReached if tally.others.is_empty() => CheckVerdict::Undecided,
@@ -137,12 +144,16 @@ impl Effort {
         let (mut tally, deadline) = (Tally::new(&file.find), Deadline::after(self.lasts));
         let (mut jobs, mut seeds) = (jobs::for_repeats(self.jobs) as u64, 1..);
         while !interrupted() && (self.runs.is_some() || tally.verdict() != Verdict::StillThere) {
-            let left = self.runs.map_or_else(|| tally.runs_left(), |all| all.saturating_sub(tally.runs));
+            let left =
+                self.runs.map_or_else(|| tally.runs_left(), |all| all.saturating_sub(tally.runs));
             while (runs.count() as u64) < jobs.min(left) && !deadline.passed() {
                 // Rules were reduced with the nodes that their own seed draws.
                 let keeps_seed = file.scenario.steps.is_empty() && file.find.name.is_some();
                 let seeded = file.scenario.with_seed(seeds.next().unwrap_or_default());
-                runs.start(T::default(), &if keeps_seed { &file.scenario } else { &seeded }.json())?;
+                runs.start(
+                    T::default(),
+                    &if keeps_seed { &file.scenario } else { &seeded }.json(),
+                )?;
             }
             // Each run is awaited: one that hangs is the last to end.
             let Some((_, ended)) = runs.wait() else { break };

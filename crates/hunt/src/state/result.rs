@@ -106,7 +106,7 @@ impl State {
         first.panics.iter().for_each(|it| add("log", it));
         add("after", &first.moves.join(", "));
         add("checks", &first.checks);
-        finds::further_symptoms(first, all).iter().for_each(|it| add("also", it));
+        for line in finds::further_symptoms(first, all) { add("also", &line); }
         if all.iter().all(|found| found.run() <= self.earlier) {
             add("earlier", "found before the hunt was resumed");
         }

@@ -83,7 +83,7 @@ fn versions_are_compared_by_their_numbers() {
     let etcd = Adapter::load("etcd").expect("the adapter");
     let too_old = |version: &str| {
         etcd.too_old(&Program {
-files: Vec::new(),
+            files: Vec::new(),
             path: "etcd".into(),
             version: Some(format!("etcd Version: {version}")),
         })

@@ -58,7 +58,8 @@ impl Recorded {
     }
 
     fn failed_baseline(&self, until: u64, samples: &[Sample]) -> Option<String> {
-        let is_fault = |it: &&TimedFact| matches!(it.fact, Fact::Active { .. } | Fact::Ordered { .. });
+        let is_fault =
+            |it: &&TimedFact| matches!(it.fact, Fact::Active { .. } | Fact::Ordered { .. });
         let first_fault = self.facts.iter().find(is_fault)?.run_ns;
         let successes = samples.iter().filter(|it| it.ok && it.known < until);
         let last = successes.map(|it| it.known).max().unwrap_or(0);

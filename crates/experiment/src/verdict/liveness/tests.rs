@@ -2,10 +2,10 @@
 
 use super::doubts::{Commit, Recorded};
 use super::*;
+use raftq_harness::clients::{Baseline, Pauses};
 use raftq_harness::starvation::Starved;
 use raftq_results::facts::{Fact, NodeState};
 use raftq_results::stored_run::TimedFact;
-use raftq_harness::clients::{Baseline, Pauses};
 use std::time::Duration;
 
 const S: u64 = 1_000_000_000;
