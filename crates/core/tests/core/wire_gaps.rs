@@ -22,6 +22,8 @@ fn is_part_of(decoded: &Decoded, whole: &Decoded) -> bool {
         to: less.to.and(full.to),
         previous: less.previous.and(full.previous),
         index: if asked { full.index } else { less.index.and(full.index) },
+        // The requests of HTTP are numbered as they are read.
+        exchange: full.exchange.and(less.exchange),
         ..*full
     };
     *less == unknown(less) && decoded.entries == whole.entries
