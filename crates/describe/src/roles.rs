@@ -125,8 +125,9 @@ impl<'s> Finder<'s> {
         };
         let own: Vec<&str> = [index, term].into_iter().flatten().collect();
         let (hash, mutable) = content::sort(filled.iter().map(copy), &own);
-        // An index that does not prove itself is no content either.
-        let [keys, keys_without_index] = [None, index].map(|index| {
+        // An index that does not prove itself is no content either, unless it is within a command.
+        let outer = index.filter(|it| !it.contains('.'));
+        let [keys, keys_without_index] = [None, outer].map(|index| {
             let ignore: Vec<&str> = mutable.iter().copied().chain(index).collect();
             format!(", hash: [{}], ignore: [{}]", hash.join(", "), ignore.join(", "))
         });

@@ -114,6 +114,12 @@ impl Sample {
                 && key.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte))
             {
                 self.add(&below(&key), child, depth + 1);
+            } else if path.contains(ITEM)
+                && !path.ends_with(ITEM)
+                && !self.fields.contains_key(path)
+            {
+                // Such a map may be the content of an entry, so it counts as one value.
+                self.add(path, value, DEPTH_MAX);
             }
         }
     }
@@ -218,4 +224,23 @@ pub(super) fn collect(
         sample.add_fixed("$header.", sample.header, is_little);
     }
     Ok((format, samples))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_map_in_an_entry_is_a_field_even_if_no_path_can_name_its_keys() {
+        let mut sample = Sample {
+            ends: [Endpoint::new(([127, 0, 0, 1], 1).into()); 2],
+            call: None,
+            is_response: false,
+            fields: BTreeMap::new(),
+            header: 0,
+            bytes: Vec::new(),
+        };
+        sample.add("", Value::Nested(Format::Json, br#"{"log":[{"command":{"a b":1}}]}"#), 0);
+        assert_eq!(Vec::from_iter(sample.fields.keys()), ["log", "log.[].command"]);
+    }
 }
