@@ -176,7 +176,7 @@ impl Frames {
     fn append_frame(&mut self, bytes: &[u8], emit: Emit<'_>) -> Step {
         match (self.open, bytes[0]) {
             (Some(open), _) if open.left > 0 => self.entry(bytes, open),
-            (Some(open), _) => self.commit(bytes, open, emit),
+            (Some(open), _) => self.commit(bytes, &open, emit),
             (None, ALIVE) => {
                 let Route { from, to } = self.route;
                 emit(&Message { from, to, ..Message::new(Kind::Other) }, &[]);
@@ -224,10 +224,10 @@ impl Frames {
         Step::Took(end)
     }
 
-    fn commit(&mut self, bytes: &[u8], open: Open, emit: Emit<'_>) -> Step {
+    fn commit(&mut self, bytes: &[u8], open: &Open, emit: Emit<'_>) -> Step {
         let Some(commit) = number(bytes) else { return Step::Need(LENGTH) };
         self.open = None;
-        let open = self.complete_by_entries(open);
+        let open = self.complete_by_entries(*open);
         if open.message.entries > 0 {
             // As etcd counts: an entry that was too long to be read counts, too.
             let counted = open.message.previous.zip(open.message.term).map(|(before, term)| {
