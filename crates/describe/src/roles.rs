@@ -264,13 +264,8 @@ pub(super) fn find(shape: &Shape, likely: Option<&str>, terms: &mut BTreeSet<u64
             ));
         }
         if kind == Kind::Append {
-            fields.extend(
-                finder
-                    .entries([term, index, group])
-                    .into_iter()
-                    .flatten()
-                    .map(|it| ("entries", it)),
-            );
+            let entries = finder.entries([term, index, group]).into_iter().flatten();
+            fields.extend(entries.map(|it| ("entries", it)));
         }
     }
     if matches!(kind, Kind::Append | Kind::Heartbeat) {
