@@ -50,7 +50,7 @@ fn a_violation_is_found_kept_and_reduced() {
     fs::write(at.join("r.yaml"), "rules: []\n").expect("a rule file");
     must_say(at, "hunt r.yaml", 4, "a scenario needs `cluster`");
     must_say(at, "shrink h/1-linearizable --check lock", 4, "has violated only linearizable");
-    must_say(at, "shrink h/1-linearizable --runs 1 --for 30s --out s", 0, "the contradiction:");
+    must_say(at, "shrink h/1-linearizable --runs 1 -j2 --out s", 0, "the contradiction:");
     let diagram = fs::read_to_string(at.join("s/diagram.txt")).expect("a diagram");
     assert!(diagram.contains("<== the violation"), "{diagram}");
     for run in ["h/1-linearizable", "s/run"] {

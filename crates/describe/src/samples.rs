@@ -241,6 +241,6 @@ mod tests {
             bytes: Vec::new(),
         };
         sample.add("", Value::Nested(Format::Json, br#"{"log":[{"command":{"a b":1}}]}"#), 0);
-        assert_eq!(Vec::from_iter(sample.fields.keys()), ["log", "log.[].command"]);
+        assert_eq!(sample.fields.keys().collect::<Vec<_>>(), ["log", "log.[].command"]);
     }
 }

@@ -161,7 +161,11 @@ impl RunState<'_> {
             }
         } else {
             self.say(&format!("starting {} nodes of {}", cluster.size(), adapter.name()));
-            attached.births().inspect(|notifier| notifier.members(false));
+            if let Some(notifier) = attached.births() {
+                let secrets = Arc::clone(adapter.secrets());
+                notifier.members(false);
+                notifier.show_entries(move |text| secrets.hide(text));
+            }
             match cluster.start_nodes() {
                 // That may be why no leader is followed, and is judged like any other violation.
                 Err(error) if !error.is_interruption() && description::is_violated(attached) => {

@@ -31,6 +31,12 @@ impl Series {
     }
 }
 
+/// Whether one is good. Earlier ones save more, and are awaited while none of their runs has held.
+fn has_winner(all: &[Series]) -> bool {
+    let may_win = |it: &&Series| it.is_good.unwrap_or(it.trials.violated == it.trials.runs);
+    all.iter().find(may_win).is_some_and(|it| it.is_good.is_some())
+}
+
 /// The runs that look for one violation.
 pub(super) struct Race<'s> {
     pub(super) runs: Runs<(usize, u64)>,
@@ -55,7 +61,7 @@ impl Race<'_> {
         decide: impl Fn(&Trials) -> Option<bool>,
     ) -> Result<(), Error> {
         let is_over = || interrupted() || deadline.is_some_and(Deadline::passed);
-        while !is_over() && all.iter().all(|it| it.is_good != Some(true)) {
+        while !is_over() && !has_winner(all) {
             self.fill(all)?;
             if !self.runs.is_active() || all.iter().all(|it| it.is_good.is_some()) {
                 break;
@@ -76,7 +82,7 @@ impl Race<'_> {
 
     fn fill(&mut self, all: &mut [Series]) -> Result<(), Error> {
         while self.runs.count() < self.jobs {
-            let open = all.iter_mut().enumerate();
+            let open = all.iter_mut().take_while(|it| it.is_good != Some(true)).enumerate();
             let open = open.filter(|(_, it)| it.is_good.is_none() && it.started < self.runs_max);
             // One that has not shown the violation in its first run waits for the others.
             let rank = |it: &Series| it.started - it.trials.violated;

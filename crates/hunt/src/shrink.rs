@@ -74,6 +74,7 @@ impl Shrink {
         let (mut kept, is_smallest) = search.reduce(first)?;
         let measured = search.confirm(&kept)?;
         let is_lost = measured.as_ref().is_some_and(|it| it.trials.violated == 0);
+        kept.truncate(if is_lost { 1 } else { kept.len() });
         // The trials for which a scenario was chosen are luckier than it is.
         let is_fair = !is_lost && (measured.is_some() || kept.len() == 1);
         let best = measured.filter(|_| !is_lost).or_else(|| kept.pop()).expect("the first is kept");
@@ -221,8 +222,11 @@ impl Search<'_> {
             let decide =
                 |it: &Trials| it.decide(rate).or((it.runs == most).then(|| it.is_kept(rate)));
             self.race.run(&mut all, Some(deadline), decide)?;
+            let before = kept.len();
             for (attempt, series) in attempts.into_iter().zip(all) {
-                let Some(is_kept) = series.is_good else { continue };
+                // A second good one is tried again, together with the first.
+                let result = series.is_good.filter(|is_good| !is_good || kept.len() == before);
+                let Some(is_kept) = result else { continue };
                 let Trials { runs, violated, rounds } = series.trials;
                 let word = if is_kept { "kept" } else { "undone" };
                 self.race.status.say(&format!("{word:6}  {violated} of {runs}  {}", attempt.0));
@@ -258,7 +262,11 @@ impl Search<'_> {
             }
             let more = scenario.clone().with_rounds(rounds_for(trials.rate()));
             has_more_rounds = !has_more_rounds && trials.violated > 0 && more != scenario;
-            kept.truncate(if has_more_rounds { kept.len() - 1 } else { kept.len() / 2 });
+            kept.truncate(if has_more_rounds {
+                kept.len() - 1
+            } else {
+                kept.len().div_ceil(2).min(kept.len() - 1)
+            });
             kept.extend(has_more_rounds.then_some(more));
             let next = if has_more_rounds { "trying more rounds" } else { "going back" };
             if !kept.is_empty() {

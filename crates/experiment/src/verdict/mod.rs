@@ -265,9 +265,9 @@ impl Recording<'_> {
     ) -> (CheckVerdict, String) {
         let Self { run, found, start, .. } = self;
         let doubt = window.filter(|_| verdict == CheckVerdict::Violated).and_then(|window| {
-            let (files, nodes) = (StoredRun::at(&run.directory), run.scenario.nodes as usize);
+            let recorded = Recorded::read(StoredRun::at(&run.directory), &run.scenario, start.0);
             let host = found.host.within(window.0, window.1);
-            Recorded::read(files, nodes, start.0).doubt(window, &found.availability.samples, &host)
+            recorded.doubt(window, &found.availability.samples, &host)
         });
         match doubt {
             Some(why) => (CheckVerdict::Undecided, format!("{detail}, but {why}")),

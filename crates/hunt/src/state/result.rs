@@ -106,7 +106,9 @@ impl State {
         first.panics.iter().for_each(|it| add("log", it));
         add("after", &first.moves.join(", "));
         add("checks", &first.checks);
-        for line in finds::further_symptoms(first, all) { add("also", &line); }
+        for line in finds::further_symptoms(first, all) {
+            add("also", &line);
+        }
         if all.iter().all(|found| found.run() <= self.earlier) {
             add("earlier", "found before the hunt was resumed");
         }

@@ -1,10 +1,12 @@
 //! Why a time without writes may not be the fault of the system, by the run's events and messages.
 
+use raftq_common::check::CheckName;
 use raftq_core::observe::adopted_term;
 use raftq_harness::clients::Sample;
 use raftq_harness::starvation::Starved;
 use raftq_results::facts::{Fact, NodeState};
 use raftq_results::stored_run::{StoredRun, TimedFact};
+use raftq_scenario::Scenario;
 use std::collections::BTreeMap;
 
 /// So long without a write before the first fault, in ns, the cluster did not work.
@@ -27,11 +29,17 @@ pub(in crate::verdict) struct Recorded {
     pub(super) facts: Vec<TimedFact>,
     pub(super) commits: Vec<Commit>,
     pub(super) nodes: usize,
+    /// Whether the user has written `recovers_within`, which includes the start of nodes.
+    pub(super) has_own_limit: bool,
 }
 
 impl Recorded {
     /// Reads the files of a run whose rules began at this time.
-    pub(in crate::verdict) fn read(run: StoredRun<'_>, nodes: usize, rules_start: u64) -> Self {
+    pub(in crate::verdict) fn read(
+        run: StoredRun<'_>,
+        scenario: &Scenario,
+        rules_start: u64,
+    ) -> Self {
         let mut commits = Vec::new();
         if let Ok(file) = run.messages() {
             let start = rules_start.saturating_sub(file.header().lead_ns);
@@ -42,7 +50,13 @@ impl Recorded {
                 Some(Commit { at: start.saturating_add(seen.at.0), term, index })
             }));
         }
-        Self { facts: run.facts().collect(), commits, nodes }
+        let has_own_limit = scenario.limits().any(|(_, check)| check == CheckName::Recovers);
+        Self {
+            facts: run.facts().collect(),
+            commits,
+            nodes: scenario.nodes as usize,
+            has_own_limit,
+        }
     }
 
     /// The doubt about a time in which a write had to succeed.
@@ -100,7 +114,8 @@ impl Recorded {
         };
         let (then, last) = (states_at(from.midpoint(to)), states_at(u64::MAX));
         let is_slow = |node: &&&String| {
-            then[*node] == NodeState::Starting && (last[*node] == NodeState::Up || host.is_full())
+            let is_in_time = last[*node] == NodeState::Up && !self.has_own_limit;
+            then[*node] == NodeState::Starting && (is_in_time || host.is_full())
         };
         let slow: Vec<&str> = then.keys().filter(is_slow).map(|it| it.as_str()).collect();
         (!slow.is_empty() && 2 * slow.len() >= self.nodes).then(|| {

@@ -269,7 +269,7 @@ fn a_majority_that_is_still_starting_is_not_blamed_unless_it_hangs() {
         let mut facts: Vec<_> = nodes.iter().map(|it| state(30, it, NodeState::Starting)).collect();
         facts.extend(nodes.iter().filter_map(|it| Some(state(up?, it, NodeState::Up))));
         let host = Starved { of_ns: S, pressure_ns, ..Starved::default() };
-        Recorded { facts, nodes: 3, commits: Vec::new() }.doubt(WINDOW, &[], &host).is_some()
+        Recorded { facts, nodes: 3, ..Recorded::default() }.doubt(WINDOW, &[], &host).is_some()
     };
     assert!(doubts(&["n1", "n2"], Some(50), None) && doubts(&["n1", "n2"], None, Some(S)));
     assert!(!doubts(&["n1", "n2"], None, None) && !doubts(&["n1", "n2"], Some(31), Some(S)));
