@@ -282,13 +282,7 @@ fn consul_with_tls_has_its_voters_again_after_a_cut_that_removed_one() {
     project.env += " CONSUL_HTTP_ADDR=https://localhost:8943 CONSUL_CAPATH=authorities";
     assert!(project.new_rules("1s").contains("leads, as the nodes report"));
 
-    let said = project.sh(&format!(
-        "{RAFTQ} cut --for 2m >said 2>&1 &
-         until docker compose --project-name shop logs | grep -q RemoveServer; do
-             kill -0 $!; sleep 0.5
-         done
-         {RAFTQ} rules off cut; wait $! || echo failed; cat said"
-    ));
-    assert!(said.contains("is no longer a voter") && !said.contains("failed"), "{said}");
+    let said = project.raftq("cut --for 30s", 0);
+    assert!(said.contains("is no longer a voter"), "{said}");
     assert_eq!(voters(&project), 3, "{said}");
 }
