@@ -38,7 +38,7 @@ fn a_hunt_that_goes_on_after_a_fix_proves_it_first() {
     edit(&server, START, &crash);
     let steps = "steps: [{ name: end it, node: n1, do: kill, for: 50ms }, heal]";
     fs::write(at.join("s.yaml"), [RESTART, steps].concat()).expect("a scenario");
-    must_say(at, "hunt s.yaml --first -j1 --out h", 1, "violated: processes:server.py:main");
+    must_say(at, "hunt s.yaml --first -j1 --out h", 1, "processes:server.py:main after kill");
     must_say(at, "retest h", 4, "h has no scenario with the key `find`");
     let finds = fs::read_to_string(at.join("h/finds.txt")).expect("the names");
     let run = format!("h/{}", finds.trim().rsplit(' ').next().expect("a run"));
@@ -50,13 +50,33 @@ fn a_hunt_that_goes_on_after_a_fix_proves_it_first() {
     must_say(at, "hunt s.yaml --for 0s --out h --known h", 2, &format!("known: {name}"));
 
     edit(&server, &crash, START);
-    must_say(at, "hunt s.yaml --for 0s -j2 --out h", 2, &format!("\nfixed: {name}"));
+    must_say(at, "hunt s.yaml --for 0s -j3 --out h", 2, &format!("\nfixed: {name}"));
     must_say(at, "retest h --runs 1", 2, "in at least 5 runs");
+    edit(&server, START, &crash);
+    must_say(at, "hunt s.yaml --for 0s -j1 --out h", 1, &format!("violated: {name}"));
+    edit(&server, &crash, START);
     let find = at.join(run).join("shrunk/scenario.yaml");
-    edit(&find, "step 1 acted", "step 9 acted");
-    must_say(at, "retest h --runs 1", 2, "a round went without `step 9 acted`");
+    edit(&find, "step 1 acted", "step 1 came");
+    must_say(at, "retest h --runs 1", 2, "a round went without `step 1 came`");
+    edit(&find, "step 1 came", "step 9 acted");
+    must_say(at, "retest h", 4, "`step 9 acted` fits no step");
     edit(&find, "5 of 5", "6 of 5");
     must_say(at, "retest h", 4, "as in `3 of 5`");
+}
+
+#[test]
+fn a_run_that_ends_before_a_restarted_node_responds_is_no_trial() {
+    let directory = project();
+    let at = directory.path();
+    let hangs = format!(
+        "    if os.path.exists(args.data + '/state'):
+        asyncio.run(asyncio.sleep(600))\n{START}"
+    );
+    edit(&at.join("server.py"), START, &hangs);
+    let find = "find: { violates: processes, failed: 5 of 5 }\nchecks: [recovers]
+rules: [{ node: random follower, do: kill, for: 50ms }]";
+    fs::write(at.join("f.yaml"), RESTART.replace("nodes: 1", "nodes: 3") + find).expect("a find");
+    must_say(at, "retest f.yaml --runs 1", 2, "was starting; add `rejoins`");
 }
 
 #[test]

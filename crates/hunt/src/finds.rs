@@ -103,7 +103,12 @@ impl ViolatingRun {
         let has_lost_power =
             plan.faults.get(blamed).is_some_and(|it| it.contains(&Fault::PowerFailure));
         let symptoms = Symptom::all(summary);
-        let after = family(plan, blamed).map(|i| FAMILIES[i][0].to_string()).unwrap_or_default();
+        // The user's own scenario and the survey have no moves.
+        let after = if plan.moves.is_empty() && blamed != usize::MAX {
+            Draft::read(&plan.scenario).map(|it| family_in(&it)).unwrap_or_default()
+        } else {
+            family(plan, blamed).map(|i| FAMILIES[i][0].to_string()).unwrap_or_default()
+        };
         let brief = |it: Symptom| (it.name, it.detail.lines().next().unwrap_or_default().into());
         let word = first.check.replace(|c: char| !c.is_ascii_alphanumeric(), "-");
         Some(Self {
@@ -191,8 +196,13 @@ fn blamed_episode(
 
 /// Whether faults of this family restart nodes that have written no file.
 fn forgets(summary: &Summary, family: &str) -> bool {
-    summary.notes.iter().any(|it| it == IN_MEMORY)
-        && faults_of(family).iter().any(|it| it.needs_storage())
+    let is_in_memory = summary.notes.iter().any(|it| it == IN_MEMORY)
+        || symptom_in_notes(summary) == Some(NOTHING_STORED);
+    is_in_memory && restarts(family)
+}
+
+pub(super) fn restarts(family: &str) -> bool {
+    faults_of(family).iter().any(|it| it.needs_storage())
 }
 
 fn name(what: &str, after: &str) -> String {
@@ -203,8 +213,8 @@ fn name(what: &str, after: &str) -> String {
     }
 }
 
-/// The name of the find whose scenario has only the faults that it needs.
-pub(super) fn name_of(symptom: &Symptom, scenario: &Draft, summary: &Summary) -> String {
+/// The name of the worst family of faults in a scenario; empty if it has none.
+fn family_in(scenario: &Draft) -> String {
     let text: String = scenario.actions().map(ToString::to_string).collect();
     let fault = |word: &str| match word {
         "power_failure" if scenario.cluster.sync_after_start.is_none() => Some(Fault::FirstStart),
@@ -216,7 +226,12 @@ pub(super) fn name_of(symptom: &Symptom, scenario: &Draft, summary: &Summary) ->
     let words = text.split(|c: char| !c.is_alphabetic() && c != '_');
     let faults: Vec<Fault> = words.filter_map(fault).collect();
     let family = FAMILIES.iter().find(|all| all.iter().any(|it| faults.contains(it)));
-    let after = family.map(|all| all[0].to_string()).unwrap_or_default();
+    family.map(|all| all[0].to_string()).unwrap_or_default()
+}
+
+/// The name of the find whose scenario has only the faults that it needs.
+pub(super) fn name_of(symptom: &Symptom, scenario: &Draft, summary: &Summary) -> String {
+    let after = family_in(scenario);
     name(if forgets(summary, &after) { NOTHING_STORED } else { &symptom.name }, &after)
 }
 
@@ -255,13 +270,14 @@ pub(super) fn further_symptoms(shown: &ViolatingRun, all: &[&ViolatingRun]) -> V
 pub struct Known(BTreeSet<String>);
 
 impl Known {
-    /// Reads a file with one name on each line. `#` begins a comment. Of a directory, it reads the
-    /// names of its finds.
+    /// Reads a file with one name on each line. `#` begins a comment. Of a find or a directory
+    /// of finds, it reads their names.
     pub fn read(path: &Path) -> Result<Self, Error> {
         let read = || -> Result<String, Box<dyn std::error::Error>> {
             Ok(text::decode(input::read(path, FILE_MAX)?)?)
         };
-        let text = if path.is_dir() {
+        let is_find = || read().is_ok_and(|it| it.lines().any(|line| line.starts_with("find:")));
+        let text = if path.is_dir() || is_find() {
             let (all, _) = files::collect(path, &Replacements::default())?;
             all.into_iter().filter_map(|it| Some(it.find.name? + "\n")).collect()
         } else {

@@ -4,7 +4,7 @@ use super::draft::Draft;
 use super::race::{Race, Series};
 use super::runs::{Runs, write};
 use super::symptom::Symptom;
-use super::violation_rate::{Trials, rounds_for};
+use super::violation_rate::{Trials, rounds_for, trials_for_fix};
 use super::{diagram, episodes, finds, jobs, reductions, survey};
 use raftq_common::Error;
 use raftq_common::check::CheckName;
@@ -27,6 +27,10 @@ const SEARCHED: u64 = 6;
 
 /// The share of the time after which no smaller scenario is tried, so that the result is measured.
 const REDUCING: f64 = 0.7;
+
+/// If a fix needs more trials, the rate is worth a better measurement.
+const TRIALS_FEW: u64 = 50;
+const MEASURE_AGAIN: &str = "before you fix it, shrink again with more --for or --runs";
 
 /// What to shrink, and how.
 #[derive(Debug)]
@@ -97,7 +101,8 @@ impl Shrink {
         let (run, evidence) =
             (self.out.join("run"), best.evidence.as_ref().expect("it has failed"));
         let summary = evidence.result.as_ref().map_err(Clone::clone)?;
-        let name = finds::name_of(symptom, &best.scenario, summary);
+        let original = StoredRun::at(&self.run).summary().map_err(Error::input)?;
+        let name = finds::name_of(symptom, &best.scenario, &original);
         evidence.keep_find(&run, &name)?;
         let find = Find {
             name: Some(name),
@@ -119,6 +124,12 @@ impl Shrink {
             ["run", "retest"].map(|it| privileged(&[it, &file.to_string_lossy()]));
         status::print(&format!("\n{text}\n{cause}\n  again     {again}\n  fixed?    {retest}\n"));
         status::print(&format!("  report    {}/report.html\n", run.display()));
+        let proof = match find.failed.map(trials_for_fix) {
+            Some(trials @ ..=TRIALS_FEW) => format!("a fix has to pass {trials} trials"),
+            Some(trials) => format!("a fix has to pass {trials} trials; {MEASURE_AGAIN}"),
+            None => format!("its rate is not known, so no fix can be shown; {MEASURE_AGAIN}"),
+        };
+        status::print(&format!("  proof     {proof}\n"));
         Ok(())
     }
 
@@ -191,7 +202,10 @@ impl Search<'_> {
                 return Ok(series);
             }
             runs += series.trials.runs;
-            if end.passed() || interrupted() {
+            if interrupted() {
+                return Err(Error::interruption("interrupted before the violation occurred again"));
+            }
+            if end.passed() {
                 break;
             }
         }

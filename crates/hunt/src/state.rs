@@ -15,6 +15,7 @@ use super::space::{Measured, Plan};
 use raftq_common::Error;
 use raftq_control::status::Status;
 use raftq_core::wire::Kind;
+use raftq_experiment::notes::IN_MEMORY;
 use raftq_harness::clients::Counts;
 use raftq_harness::{input, text};
 use raftq_results::outcome::{HOLDS, UNDECIDED, VIOLATED};
@@ -291,10 +292,13 @@ impl State {
     /// The program has changed, so the runs so far say nothing about it.
     pub(super) fn outdate(&mut self) {
         self.runs = [(OUTDATED.into(), self.count())].into();
+        self.is_in_memory = false;
+        self.notes.remove(IN_MEMORY);
     }
 
     /// Makes finds of the suspicions with this name.
     pub(super) fn confirm(&mut self, key: &str) {
+        self.fixed.retain(|it| it.key() != key);
         for mut one in self.suspicions.extract_if(.., |it| it.key() == key) {
             if let Some(count) = self.runs.get_mut(SUSPECTED).filter(|it| **it > 0) {
                 *count -= 1;

@@ -80,6 +80,12 @@ impl Symptom {
         is_within(&self.name, wanted) || word(&self.check) == word(wanted)
     }
 
+    /// The same after a change of the source, which moves the line of a panic.
+    pub(super) fn is_still(&self, wanted: &str) -> bool {
+        let line = wanted.rsplit_once(':').filter(|(_, line)| line.parse::<u32>().is_ok());
+        self.is(line.map_or(wanted, |(file, _)| file))
+    }
+
     /// Whether a busy host could have caused it.
     pub(super) fn is_about_time(&self) -> bool {
         serde_json::from_value(self.check.as_str().into()).is_ok_and(CheckName::is_about_time)

@@ -15,7 +15,7 @@ use raftq_results::verdict_stored::Summary;
 use std::time::Duration;
 
 /// The doubt about a suspicion before it is repeated.
-pub(super) const NOT_REPEATED: &str = "the hunt has not repeated it with the host to itself";
+pub(super) const NOT_REPEATED: &str = "the hunt ended before it was repeated alone";
 
 /// How often the last episode is repeated, and how long the control lasts.
 const ROUNDS: u64 = 4;

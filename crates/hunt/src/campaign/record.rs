@@ -3,7 +3,7 @@
 use super::Hunt;
 use super::confirm::NOT_REPEATED;
 use crate::draft::Draft;
-use crate::finds::{DIRECTORIES_MAX, ViolatingRun};
+use crate::finds::{DIRECTORIES_MAX, ViolatingRun, restarts};
 use crate::runs::{Ended, write};
 use crate::space::Plan;
 use crate::state::{HELD, SUSPECTED, State, whole_line};
@@ -83,6 +83,8 @@ impl Hunt {
         let mut scenario = Draft::read(&plan.scenario)?;
         scenario.refer_to(&self.out.join(survey::FILE));
         write(&self.out.join(format!("{}.yaml", found.name)), &yaml::text(&scenario.json()))?;
+        // Not every run shows that the nodes write no file.
+        found.forgets |= state.is_in_memory && restarts(&found.after);
         let (key, is_known) = (found.key(), state.known.has(&found));
         let is_suspicion = ended.result.iter().flat_map(Symptom::all).all(|it| it.is_about_time())
             && !is_known

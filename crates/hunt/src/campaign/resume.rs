@@ -18,7 +18,8 @@ use raftq_scenario::{Find, Replacements, Scenario};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The most time for each earlier find.
+/// Each earlier find gets the time of the hunt, within these limits.
+const RETEST_MIN: Duration = Duration::from_secs(60);
 const RETEST_MAX: Duration = Duration::from_secs(300);
 
 impl Hunt {
@@ -37,29 +38,21 @@ impl Hunt {
         let is_local = self.running.is_none() && self.fleet.is_none();
         let Some(file) = state.sources.changed().filter(|_| is_local) else { return Ok(()) };
         let file = shown(&file.to_string_lossy()).into_owned();
-        status.say(&format!("{file} has changed; the earlier finds are tested first"));
-        let (effort, mut results) =
-            (Effort { runs: None, jobs: self.jobs, lasts: RETEST_MAX }, BTreeMap::new());
-        for (name, all) in
-            [&state.found, &state.suspicions].into_iter().flat_map(|it| finds::by_bug(it))
-        {
-            let shrunk = all.iter().find_map(|it| self.shrunk(it));
-            let file = shrunk.map_or_else(|| self.as_found(all[0]), Ok)?;
-            let tally =
-                effort.test(&file, runs, &self.out.join(format!("{}-again", all[0].name)))?;
-            status.say(&format!(
-                "{}: {}; {}",
-                tally.verdict().word(),
-                shown(&name),
-                tally.reason()
-            ));
-            results.extend(all.iter().map(|it| (it.run(), (tally.verdict(), tally.reason()))));
+        status.say(&format!("the program has changed ({file}), so earlier runs no longer count"));
+        let mut results = BTreeMap::new();
+        // A bug that was fixed may have come back.
+        let lists = [&mut state.found, &mut state.suspicions, &mut state.fixed];
+        let earlier: Vec<ViolatingRun> = lists.into_iter().flat_map(std::mem::take).collect();
+        for (name, all) in finds::by_bug(&earlier) {
+            status.say(&format!("retesting {} for up to {:.0?}", shown(&name), self.retest_time()));
+            let (verdict, why) = self.retest(&all, runs)?;
+            status.say(&format!("{}: {}; {why}", verdict.word(), shown(&name)));
+            results.extend(all.iter().map(|it| (it.run(), (verdict, why.clone()))));
         }
         if interrupted() {
             return Err(Error::interruption("interrupted before all finds were tested"));
         }
-        let earlier = [&mut state.found, &mut state.suspicions].map(std::mem::take);
-        for mut one in earlier.into_iter().flatten() {
+        for one in earlier {
             let (list, doubt) = match results[&one.run()].clone() {
                 (Verdict::StillThere, _) => (&mut state.found, String::new()),
                 (Verdict::Fixed, why) => (&mut state.fixed, why),
@@ -67,12 +60,40 @@ impl Hunt {
                     (&mut state.suspicions, format!("since the change, {why}; or use a new --out"))
                 }
             };
-            one.doubt = doubt;
-            list.push(one);
+            list.push(ViolatingRun { doubt, ..one });
         }
         state.outdate();
         state.sources.accept_all();
         Ok(())
+    }
+
+    fn retest_time(&self) -> Duration {
+        self.lasts.clamp(RETEST_MIN, RETEST_MAX)
+    }
+
+    /// The verdict on the find with these runs, and its reason.
+    fn retest(
+        &self,
+        all: &[&ViolatingRun],
+        runs: &mut Runs<Plan>,
+    ) -> Result<(Verdict, String), Error> {
+        let shrunk = all.iter().find_map(|it| self.shrunk(it));
+        let Some(file) = shrunk.or_else(|| all.iter().find_map(|it| self.as_found(it).ok())) else {
+            return Ok((
+                Verdict::NotReached,
+                format!("{}.yaml cannot be read", shown(&all[0].name)),
+            ));
+        };
+        let evidence = self.out.join(format!("{}-again", all[0].run()));
+        let effort = Effort { runs: None, jobs: self.jobs, lasts: self.retest_time() };
+        let tally = effort.test(&file, runs, &evidence)?;
+        Ok(match tally.others.first().filter(|_| tally.verdict() != Verdict::StillThere) {
+            Some(other) => {
+                let (other, at) = (shown(other), evidence.display());
+                (Verdict::NotReached, format!("it violates `{other}`: see {at}/report.html"))
+            }
+            None => (tally.verdict(), tally.reason()),
+        })
     }
 
     /// What `raftq shrink` has made of a run.

@@ -4,6 +4,7 @@ use crate::draft::Draft;
 use raftq_common::Error;
 use raftq_common::text::shown;
 use raftq_core::rules::Source;
+use raftq_core::wire::protocols::MOST_GENERAL;
 use raftq_core::yaml::diagnostic::{FileId, Sink};
 use raftq_core::yaml::document;
 use raftq_harness::adapter::{in_full, of_scenario};
@@ -27,6 +28,20 @@ impl FindFile {
         let (mut scenario, _) = Scenario::load(path, replace)?;
         let Some(find) = scenario.find.take() else { return Ok(None) };
         scenario.adapter = in_full(&of_scenario(&scenario.adapter, path));
+        let table = scenario.rehearse(Some(MOST_GENERAL))?.table;
+        let names = table.steps.all.iter().map(|it| &it.name);
+        let names = names.chain(table.rules.iter().map(|it| &it.name));
+        let names: Vec<_> = names.chain(table.faults.iter().map(|it| &it.name)).collect();
+        let is_known = |part: &&String| {
+            let name = part.strip_suffix(" acted").or_else(|| part.strip_suffix(" came"));
+            names.iter().any(|it| Some(it.as_str()) == name)
+        };
+        if let Some(part) = find.trigger.iter().find(|it| !is_known(it)) {
+            return Err(Error::input_with_hint(
+                format!("{}: the trigger `{}` fits no step or rule", path.display(), shown(part)),
+                "write the name of one, or `step N`, and then `acted` or `came`",
+            ));
+        }
         let mut tree = scenario.tree();
         // Without a trigger, only the steps' own obligations show that a run was a trial.
         if tree["steps"].is_array() && tree["optional_steps"].is_null() {

@@ -9,6 +9,7 @@ pub(crate) mod files;
 pub(crate) mod tally;
 
 use super::runs::{Ended, Runs, first_line, write};
+use super::state::whole_line;
 use super::symptom::{self, Symptom};
 use super::{jobs, trigger, yaml};
 use files::FindFile;
@@ -18,12 +19,17 @@ use raftq_common::error::Context as _;
 use raftq_common::text::shown;
 use raftq_control::status::{self, Status};
 use raftq_results::directory::{Reserved, is_free};
+use raftq_results::facts::Fact;
+use raftq_results::facts::NodeState::{Removed, Starting, Up};
+use raftq_results::gap::Missing;
 use raftq_results::junit;
 use raftq_results::outcome::{BAD_INPUT, HOLDS, UNDECIDED, VIOLATED};
+use raftq_results::stored_run::StoredRun;
 use raftq_results::verdict_stored::{Finding, Summary};
 use raftq_results::verdicts::CheckVerdict;
 use raftq_scenario::{Find, Replacements};
 use serde_json::json;
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tally::{Tally, Verdict};
@@ -31,6 +37,9 @@ use tally::{Tally, Verdict};
 /// The file with the results, and its version.
 const RESULTS: &str = "retest.json";
 const VERSION: u32 = 1;
+
+/// How many lines of a violation or an error are printed.
+const LINES_MAX: usize = 14;
 
 /// Which finds to run, and how.
 #[derive(Debug)]
@@ -85,6 +94,9 @@ impl Retest {
                 since(began),
             ));
         }
+        if interrupted() {
+            status.warn("interrupted before all runs were made");
+        }
         let all = json!({ "raftq_retest": VERSION, "finds": results });
         write(&out.join(RESULTS), &format!("{all:#}\n"))?;
         junit::write(out, junit::of_findings("retest", &cases)).map_err(Error::new)?;
@@ -112,7 +124,9 @@ impl Retest {
         }
         for file in &all {
             let adapter = yaml::load(&file.scenario.json())?.load_adapter();
-            adapter.map_err(|e| Error::input(format!("{}: {e}", file.path.display())))?;
+            let hint = "its paths start at the working directory; --adapter names another adapter";
+            let wrong = |e| Error::input_with_hint(format!("{}: {e}", file.path.display()), hint);
+            adapter.map_err(wrong)?;
         }
         Ok(all)
     }
@@ -121,7 +135,7 @@ impl Retest {
 /// The result of a find as a test case. Another violation fails it, too.
 fn finding(path: String, tally: &Tally, evidence: &Path) -> Finding {
     let mut lines = vec![tally.reason()];
-    lines.extend((!tally.evidence.is_empty()).then(|| first_line(&tally.evidence)));
+    lines.extend((!tally.evidence.is_empty()).then(|| excerpt(&tally.evidence)));
     lines.extend(tally.others.iter().map(|name| format!("also violated: {}", shown(name))));
     lines
         .extend(evidence.exists().then(|| format!("report    {}/report.html", evidence.display())));
@@ -177,7 +191,7 @@ fn count(find: &Find, ended: &Ended, all: &[Symptom], tally: &mut Tally) -> Resu
         Ok(summary) => summary,
         Err(error) if error.code == BAD_INPUT => return Err(error.clone()),
         Err(error) => {
-            tally.miss(first_line(&error.to_string()));
+            tally.miss(excerpt(&error.to_string()));
             return Ok(false);
         }
     };
@@ -185,7 +199,8 @@ fn count(find: &Find, ended: &Ended, all: &[Symptom], tally: &mut Tally) -> Resu
         summary.findings.iter().any(|it| it.check == check && it.detail.contains(words))
     };
     let is_own = |one: &&Symptom| {
-        find.violates.iter().any(|it| one.is(it)) && find.says.iter().all(|it| says(&one.check, it))
+        find.violates.iter().any(|it| one.is_still(it))
+            && find.says.iter().all(|it| says(&one.check, it))
     };
     let is_first = tally.verdict() != Verdict::StillThere;
     if let Some(own) = all.iter().find(is_own) {
@@ -194,7 +209,7 @@ fn count(find: &Find, ended: &Ended, all: &[Symptom], tally: &mut Tally) -> Resu
     }
     let is_first = is_first && tally.others.is_empty();
     tally.others.extend(all.first().map(|it| it.name.clone()));
-    if let Some(why) = why_unchecked(find, summary) {
+    if let Some(why) = why_unchecked(find, summary).or_else(|| still_starting(&ended.run())) {
         tally.miss(first_line(&why));
         return Ok(is_first && (!all.is_empty() || tally.runs == 1));
     }
@@ -205,15 +220,46 @@ fn count(find: &Find, ended: &Ended, all: &[Symptom], tally: &mut Tally) -> Resu
     Ok(is_first && !all.is_empty())
 }
 
+/// The beginning of a text that may have the output of a node.
+fn excerpt(text: &str) -> String {
+    text.lines().take(LINES_MAX).map(whole_line).collect::<Vec<_>>().join("\n")
+}
+
+/// Says so if a run has ended before a restarted node responded, which may yet have failed.
+fn still_starting(run: &Path) -> Option<String> {
+    let mut is_starting = BTreeMap::new();
+    for event in StoredRun::at(run).facts() {
+        if let Fact::State { state: state @ (Starting | Up | Removed), .. } = event.fact {
+            is_starting.insert(event.nodes.concat(), state == Starting);
+        }
+    }
+    let (node, _) = is_starting.into_iter().find(|it| it.1)?;
+    Some(format!("it ended while {node} was starting; add `rejoins` to `checks`"))
+}
+
+/// Whether only messages are missing, and the histories of the clients show a find.
+fn needs_no_wire(find: &Find, summary: &Summary) -> bool {
+    let checks = || summary.histories.iter().flat_map(|(_, judged)| &judged.checks);
+    let is_of_history = |name: &String| checks().any(|it| symptom::is_within(name, it.name.word()));
+    !summary.gaps.is_empty()
+        && summary.gaps.iter().all(|gap| gap.missing == Missing::Messages)
+        && find.violates.iter().all(is_of_history)
+}
+
 /// Why a run without the violation of a find could not have shown it.
 fn why_unchecked(find: &Find, summary: &Summary) -> Option<String> {
     let open = || summary.findings.iter().find(|it| it.verdict == CheckVerdict::Undecided);
     let why = || open().map(|it| &it.detail).or(summary.gaps.first().map(|it| &it.cause)).cloned();
     let names = find.violates.join("`, `");
+    let is_judged = [HOLDS, VIOLATED].contains(&summary.exit_code) || needs_no_wire(find, summary);
     match find.violates.iter().filter_map(|it| symptom::holds(summary, it)).min() {
-        _ if ![HOLDS, VIOLATED].contains(&summary.exit_code) => Some(why().unwrap_or_default()),
+        _ if !is_judged => Some(why().unwrap_or_default()),
         Some(true) => None,
+        Some(false) if find.says.is_some() => Some(format!("`{names}` lacks the words of `says`")),
         Some(false) => Some(why().unwrap_or(format!("`{names}` is violated in another way"))),
+        None if summary.network.wire.is_none() => {
+            Some(format!("the run has not checked `{names}`; invariants need a `protocol`"))
+        }
         None => Some(format!("the run has not checked `{names}`")),
     }
 }

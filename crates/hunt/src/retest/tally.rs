@@ -9,6 +9,9 @@ use std::collections::BTreeSet;
 /// The rounds of one run are not independent, so a fix also needs trials in so many runs.
 const RUNS_MIN: u64 = 5;
 
+/// A fix needs so many runs with trials for each run that could not be judged.
+const PASSED_PER_UNJUDGED: u64 = 4;
+
 /// After so many runs in a row without a trial, a find is given up.
 const IDLE_MAX: u64 = 10;
 
@@ -36,10 +39,12 @@ pub(crate) struct Tally {
     failed: u64,
     passed: u64,
     trials: u64,
+    /// The runs that could not have shown it. The bug itself may be the reason.
+    unjudged: u64,
     /// How many trials show a fix, if the rate of the bug is known.
     needed: Option<u64>,
     /// What else was violated.
-    pub(super) others: BTreeSet<String>,
+    pub(crate) others: BTreeSet<String>,
     /// The first violation that shows the bug.
     pub(super) evidence: String,
     #[serde(skip)]
@@ -63,6 +68,15 @@ impl Tally {
 
     /// Counts a run that shows nothing.
     pub(super) fn miss(&mut self, why: String) {
+        self.unjudged += 1;
+        self.idle(why);
+    }
+
+    fn runs_needed(&self) -> u64 {
+        RUNS_MIN.max(PASSED_PER_UNJUDGED * self.unjudged)
+    }
+
+    fn idle(&mut self, why: String) {
         (self.runs, self.idle, self.obstacle) = (self.runs + 1, self.idle + 1, why);
     }
 
@@ -72,7 +86,7 @@ impl Tally {
         let trials = rounds.iter().filter(|it| missing(it).is_none()).count() as u64;
         if trials == 0 {
             let first = rounds.iter().find_map(missing);
-            return self.miss(first.map_or("another violation ended the run".into(), |it| {
+            return self.idle(first.map_or("another violation ended the run".into(), |it| {
                 format!("a round went without `{it}`")
             }));
         }
@@ -81,7 +95,8 @@ impl Tally {
     }
 
     pub(crate) fn verdict(&self) -> Verdict {
-        let is_enough = self.needed.is_some_and(|it| self.trials >= it) && self.passed >= RUNS_MIN;
+        let is_enough =
+            self.needed.is_some_and(|it| self.trials >= it) && self.passed >= self.runs_needed();
         match (self.failed, is_enough) {
             (0, true) => Verdict::Fixed,
             (0, false) => Verdict::NotReached,
@@ -91,25 +106,31 @@ impl Tally {
 
     /// How many further runs are likely to be needed.
     pub(super) fn runs_left(&self) -> u64 {
-        if self.verdict() != Verdict::NotReached || self.idle >= IDLE_MAX {
+        let is_hopeless = self.unjudged >= RUNS_MIN && self.passed < self.runs_needed();
+        if self.verdict() != Verdict::NotReached || self.idle >= IDLE_MAX || is_hopeless {
             return 0;
         }
         let trials = self.needed.unwrap_or(0).saturating_sub(self.trials);
         let for_trials = (trials * self.passed).div_ceil(self.trials.max(1));
-        for_trials.max(RUNS_MIN.saturating_sub(self.passed))
+        for_trials.max(self.runs_needed().saturating_sub(self.passed))
     }
 
     /// The reason for the verdict.
     pub(crate) fn reason(&self) -> String {
         let Self { runs, failed, passed, trials, obstacle, .. } = self;
-        let reached = format!("{trials} trials in {runs} runs have passed");
+        let reached = format!("{trials} trials in {passed} runs have passed");
         match (self.verdict(), self.needed) {
             (Verdict::StillThere, _) => format!("it failed in {failed} of {runs} runs"),
             (Verdict::Fixed, Some(needed)) => format!("{reached}; its rate asks for {needed}"),
             _ if *passed == 0 && *runs > 0 => format!("no trial in {runs} runs: {obstacle}"),
             (_, Some(needed)) => {
-                let next = if self.idle > 0 { obstacle } else { "allow more with --for or --runs" };
-                format!("{reached}, but it takes {needed} in at least {RUNS_MIN} runs; {next}")
+                let least = self.runs_needed();
+                let next = if self.runs_left() == 0 {
+                    obstacle
+                } else {
+                    "it needs more runs, or a longer --for"
+                };
+                format!("{reached}, but it takes {needed} in at least {least} runs; {next}")
             }
             (_, None) => format!(
                 "{reached}, but its rate is not known; `raftq shrink` measures that before the fix"
@@ -132,6 +153,16 @@ mod tests {
             tally.pass(&trigger, &rounds);
         }
         (tally.verdict(), tally.runs)
+    }
+
+    #[test]
+    fn runs_that_hang_in_place_of_failing_prove_no_fix() {
+        let mut tally = Tally::new(&Find { failed: Some((5, 5)), ..Find::default() });
+        while tally.runs_left() > 0 {
+            tally.pass(&[], &[Round::new()]);
+            tally.miss("it hung".into());
+        }
+        assert!(tally.verdict() == Verdict::NotReached && tally.reason().ends_with("it hung"));
     }
 
     #[test]
