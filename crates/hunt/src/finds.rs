@@ -3,7 +3,7 @@
 
 use super::draft::Draft;
 use super::fault::Fault;
-use super::retest::files;
+use super::find_file;
 use super::runs::{FIND_NOTE, violated};
 use super::space::Plan;
 use super::symptom::{Symptom, evidence_of, is_within};
@@ -278,7 +278,7 @@ impl Known {
         };
         let is_find = || read().is_ok_and(|it| it.lines().any(|line| line.starts_with("find:")));
         let text = if path.is_dir() || is_find() {
-            let (all, _) = files::collect(path, &Replacements::default())?;
+            let (all, _) = find_file::collect(path, &Replacements::default())?;
             all.into_iter().filter_map(|it| Some(it.find.name? + "\n")).collect()
         } else {
             read().map_err(|e| Error::input(format!("{}: {e}", path.display())))?

@@ -4,8 +4,8 @@
 //! found here can be repeated without this code.
 //!
 //! ```text
-//! campaign.rs         makes one run after the other, and keeps the violations;  campaign/  confirms
-//!                     and retests them;  sources.rs  whether the program has changed
+//! campaign.rs         makes one run after the other, and keeps the violations
+//! campaign/           confirms and retests them;  sources.rs  whether the program has changed
 //! state.rs            what it has done and learnt;  page.rs  the same as a page
 //! symptom.rs          what a run has violated
 //! finds.rs            which violations are one bug, and which are known
@@ -21,7 +21,7 @@
 //! shrink.rs           tries smaller scenarios (reductions.rs, episodes.rs: which ones)
 //! draft.rs            a scenario that is being changed;  race.rs  runs several of them
 //! trigger.rs          what has happened in the rounds that failed
-//! retest/             whether a find is fixed
+//! retest/             whether a find is fixed;  find_file.rs  reads one
 //! violation_rate.rs   whether one of them is as good as the last
 //! survivable.rs       which faults a correct system survives
 //! diagram.rs          the messages and calls that led to a violation
@@ -37,6 +37,7 @@ mod diagram;
 mod draft;
 mod episodes;
 mod fault;
+mod find_file;
 pub mod finds;
 mod jobs;
 mod loads;

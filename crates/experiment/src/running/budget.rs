@@ -68,7 +68,7 @@ impl WriteBudget {
         Self { counts: Mutex::new(Counts { max, ..Counts::default() }) }
     }
 
-    /// Lowers the limit for a cluster that can store `free_space` more bytes, or refuses that cluster.
+    /// Lowers the limit for a cluster with so many free bytes, or refuses that cluster.
     pub(super) fn fit(&self, free_space: u64) -> Result<(), Error> {
         if free_space < FREE_MIN {
             return Err(Error::with_hint(

@@ -2,9 +2,9 @@
 
 use super::Hunt;
 use crate::draft::Draft;
+use crate::find_file::FindFile;
 use crate::finds::{self, ViolatingRun};
 use crate::retest::Effort;
-use crate::retest::files::FindFile;
 use crate::retest::tally::Verdict;
 use crate::runs::Runs;
 use crate::space::Plan;

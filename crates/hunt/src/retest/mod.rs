@@ -1,18 +1,12 @@
 //! `raftq retest`: runs finds again, and says of each whether it is fixed.
-//!
-//! ```text
-//! files.rs  reads the finds
-//! tally.rs  decides by their runs
-//! ```
 
-pub(crate) mod files;
 pub(crate) mod tally;
 
+use super::find_file::{self, FindFile};
 use super::runs::{Ended, Runs, first_line, write};
 use super::state::whole_line;
 use super::symptom::{self, Symptom};
 use super::{jobs, trigger, yaml};
-use files::FindFile;
 use raftq_common::Error;
 use raftq_common::clock::{Deadline, interrupted, now, since};
 use raftq_common::error::Context as _;
@@ -113,7 +107,7 @@ impl Retest {
     fn read(&self, status: &mut Status) -> Result<Vec<FindFile>, Error> {
         let mut all = Vec::new();
         for path in &self.paths {
-            let (finds, others) = files::collect(path, &self.replace)?;
+            let (finds, others) = find_file::collect(path, &self.replace)?;
             for other in others {
                 status.warn(&format!(
                     "{} has no `find`, and is not run",
