@@ -19,7 +19,7 @@ use discovery::Discovered;
 use raftq_attach::{Options, QueueKind};
 use raftq_common::Error;
 use raftq_common::time::Nanos;
-use raftq_control::failover::{Cut, FailoverWatch};
+use raftq_control::failover::{Cut, FailoverWatch, UNASKED_WAIT_MAX};
 use raftq_control::session::Session;
 use raftq_control::{Run, status};
 use raftq_controller::Reach;
@@ -234,10 +234,16 @@ impl AttachArgs {
     }
 
     /// Starts the user's probe, if there is one.
-    fn watch_failovers(&self, table: &Table) -> Result<FailoverWatch, Error> {
+    fn watch_failovers(&self, table: &Table, is_asked: bool) -> Result<FailoverWatch, Error> {
         let allowed = self.target.allows.permission().is_some();
         let probe = self.probe.over(table.probe.as_ref(), allowed)?;
-        FailoverWatch::start(probe.as_ref(), None, self.cut)
+        let cut = match self.cut {
+            Some(Cut::Between(least, _)) if !is_asked && table.protocol.is_none() => {
+                Some(Cut::Between(least, UNASKED_WAIT_MAX))
+            }
+            cut => cut,
+        };
+        FailoverWatch::start(probe.as_ref(), None, cut)
     }
 
     /// Why all packets have to be queued, if they have to.
@@ -327,7 +333,8 @@ fn perform(
     let (mut table, inputs) = first_table(args, &asked)?;
     let baseline =
         Baseline::record(args, found.as_ref(), &mut table).map_err(|e| super::failed(&e))?;
-    let failovers = args.watch_failovers(&table).map_err(|e| super::failed(&e))?;
+    let failovers =
+        args.watch_failovers(&table, baseline.state.is_some()).map_err(|e| super::failed(&e))?;
     let fleet = connect(args, &table)?;
     let reading = tls::Reading::new(&args.target.tls, &table, fleet.is_some())
         .map_err(|e| super::failed(&e))?;

@@ -32,11 +32,11 @@ impl CutExtension {
     /// Extends the cut while something is awaited, and takes that back afterwards.
     pub(super) fn follow(&mut self, cx: &mut Context<'_>, rules: &mut ActiveRules<'_>) {
         let Some(watch) = cx.run.failovers else { return };
-        let Some(Cut::AtLeast(least)) = watch.cut else { return };
+        let Some(Cut::Between(least, most)) = watch.cut else { return };
         let Some((rule, start)) = watch.first_fault() else { return };
         // The clock is read last, so that the cut ends after the answer that ends it.
         let (limit, probed, t) = (watch.max_downtime(), watch.application(), cx.t());
-        let latest = start + WAIT_MAX + limit.unwrap_or_default();
+        let latest = start + most + limit.unwrap_or_default();
         if t >= latest {
             return;
         }
@@ -45,8 +45,8 @@ impl CutExtension {
         if let Some(new) = awaited.filter(|it| !self.announced.contains(it)) {
             self.announced.push(new);
             let (most, what) = match new {
-                Awaited::Leader => (WAIT_MAX, "a new leader"),
-                Awaited::Application => (limit.unwrap_or(WAIT_MAX), "the application to answer"),
+                Awaited::Leader => (most, "a new leader"),
+                Awaited::Application => (limit.unwrap_or(most), "the application to answer"),
             };
             cx.say(t, &format!("waiting up to {} s for {what}", most.as_secs_f64()));
         }

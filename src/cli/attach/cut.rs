@@ -82,7 +82,11 @@ pub(in crate::cli) fn cut(CutArgs { node, out, mut target, probe, fleet }: CutAr
     } else {
         let most = WAIT_MAX.as_secs_f64();
         let probed = if probe.is_given() { ", and until the application answers" } else { "" };
-        (LASTS, Cut::AtLeast(LASTS), format!(" (up to {most} s if no new leader comes{probed})"))
+        (
+            LASTS,
+            Cut::Between(LASTS, WAIT_MAX),
+            format!(" (up to {most} s if no new leader comes{probed})"),
+        )
     };
     let place = target.seen.as_ref().map_or(String::new(), |seen| format!(", among {seen}"));
     let seconds = lasts.as_secs_f64();

@@ -259,7 +259,13 @@ fn without_an_adapter_each_refusal_names_a_command_that_works() {
         let said = project.raftq(words, code);
         assert!(said.contains("node1, node2, node3") && said.contains(cut), "{said}");
     }
-    project.raftq(&format!("{cut} --for 2s"), 0);
+    // This application is down for the whole cut, which must not go on until a cluster splits.
+    let probe = "'! grep -q cut..active said || grep -q cut..ended said'";
+    let said = project.sh(&format!("{RAFTQ} {cut} --probe {probe} >said 2>&1; cat said"));
+    assert!(
+        said.contains("up to 20 s for the application") && said.contains("down for >2"),
+        "{said}"
+    );
     assert!(project.new_rules("2s").contains("\"cut node1 off\" active"));
     project.sh("docker kill shop-node3-1");
     let said = project.raftq(cut, 5);

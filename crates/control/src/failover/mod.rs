@@ -49,9 +49,13 @@ pub enum Cut {
     /// It lasts as long as its rule.
     Exact,
     /// It lasts this long, or else until a leader that it cuts off is replaced and the
-    /// application answers.
-    AtLeast(Nanos),
+    /// application answers. The second time limits that, besides the limit of the probe.
+    Between(Nanos, Nanos),
 }
+
+/// That limit if raftq cannot see whether the members come back. Some systems stay split after a
+/// long partition: Erlang gives up on a node after 45 s, and TCP's back-off can double a cut.
+pub const UNASKED_WAIT_MAX: Nanos = Nanos::from_secs(20);
 
 /// The state of the application during a cut.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
