@@ -73,10 +73,24 @@ fn a_run_that_ends_before_a_restarted_node_responds_is_no_trial() {
         asyncio.run(asyncio.sleep(600))\n{START}"
     );
     edit(&at.join("server.py"), START, &hangs);
-    let find = "find: { violates: processes, failed: 5 of 5 }\nchecks: [recovers]
+    let find = "find: { violates: processes, failed: 5 of 5 }\nchecks: [durable]
 rules: [{ node: random follower, do: kill, for: 50ms }]";
     fs::write(at.join("f.yaml"), RESTART.replace("nodes: 1", "nodes: 3") + find).expect("a find");
     must_say(at, "retest f.yaml --runs 1", 2, "was starting; add `rejoins`");
+}
+
+#[test]
+fn a_node_that_starts_slowly_does_not_violate_recovers() {
+    let directory = project();
+    let at = directory.path();
+    let slow = format!(
+        "    if os.path.exists(args.data + '/state'):
+        asyncio.run(asyncio.sleep(11))\n{START}"
+    );
+    edit(&at.join("server.py"), START, &slow);
+    let rules = "rules: [{ node: n1, do: kill, for: 50ms }]";
+    fs::write(at.join("s.yaml"), [RESTART, rules].concat()).expect("a scenario");
+    must_say(at, "run s.yaml", 2, "undecided recovers");
 }
 
 #[test]

@@ -18,6 +18,7 @@ mod interrupt;
 pub mod judge;
 pub mod leader;
 pub mod loads;
+pub mod node_states;
 pub mod notes;
 pub mod partitions;
 pub(crate) mod progress;

@@ -259,6 +259,7 @@ fn without_an_adapter_each_refusal_names_a_command_that_works() {
         let said = project.raftq(words, code);
         assert!(said.contains("node1, node2, node3") && said.contains(cut), "{said}");
     }
+    assert!(project.new_rules("2s").contains("\"cut node1 off\" active"));
     // This application is down for the whole cut, which must not go on until a cluster splits.
     let probe = "'! grep -q cut..active said || grep -q cut..ended said'";
     let said = project.sh(&format!("{RAFTQ} {cut} --probe {probe} >said 2>&1; cat said"));
@@ -266,7 +267,6 @@ fn without_an_adapter_each_refusal_names_a_command_that_works() {
         said.contains("up to 20 s for the application") && said.contains("down for >2"),
         "{said}"
     );
-    assert!(project.new_rules("2s").contains("\"cut node1 off\" active"));
     project.sh("docker kill shop-node3-1");
     let said = project.raftq(cut, 5);
     assert!(said.contains("of its 3 voters, shop-node3-1 was not found"), "{said}");
@@ -289,6 +289,9 @@ fn consul_with_tls_has_its_voters_again_after_a_cut_that_removed_one() {
     assert!(project.new_rules("1s").contains("leads, as the nodes report"));
 
     let said = project.raftq("cut --for 30s", 0);
-    assert!(said.contains("is no longer a voter"), "{said}");
+    assert!(
+        project.sh("docker compose --project-name shop logs").contains("RemoveServer"),
+        "{said}"
+    );
     assert_eq!(voters(&project), 3, "{said}");
 }

@@ -12,9 +12,9 @@ use raftq_common::clock::{Deadline, interrupted, now, since};
 use raftq_common::error::Context as _;
 use raftq_common::text::shown;
 use raftq_control::status::{self, Status};
+use raftq_experiment::node_states;
 use raftq_results::directory::{Reserved, is_free};
-use raftq_results::facts::Fact;
-use raftq_results::facts::NodeState::{Removed, Starting, Up};
+use raftq_results::facts::NodeState;
 use raftq_results::gap::Missing;
 use raftq_results::junit;
 use raftq_results::outcome::{BAD_INPUT, HOLDS, UNDECIDED, VIOLATED};
@@ -23,7 +23,6 @@ use raftq_results::verdict_stored::{Finding, Summary};
 use raftq_results::verdicts::CheckVerdict;
 use raftq_scenario::{Find, Replacements};
 use serde_json::json;
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tally::{Tally, Verdict};
@@ -221,13 +220,9 @@ fn excerpt(text: &str) -> String {
 
 /// Says so if a run has ended before a restarted node responded, which may yet have failed.
 fn still_starting(run: &Path) -> Option<String> {
-    let mut is_starting = BTreeMap::new();
-    for event in StoredRun::at(run).facts() {
-        if let Fact::State { state: state @ (Starting | Up | Removed), .. } = event.fact {
-            is_starting.insert(event.nodes.concat(), state == Starting);
-        }
-    }
-    let (node, _) = is_starting.into_iter().find(|it| it.1)?;
+    let facts: Vec<_> = StoredRun::at(run).facts().collect();
+    let mut states = node_states::at(&facts, u64::MAX).into_iter();
+    let (node, _) = states.find(|(_, state)| *state == NodeState::Starting)?;
     Some(format!("it ended while {node} was starting; add `rejoins` to `checks`"))
 }
 

@@ -1,5 +1,6 @@
 //! Why a time without writes may not be the fault of the system, by the run's events and messages.
 
+use crate::node_states;
 use raftq_common::check::CheckName;
 use raftq_core::observe::adopted_term;
 use raftq_harness::clients::Sample;
@@ -104,15 +105,7 @@ impl Recorded {
 
     /// A node that never comes up is to blame, unless the CPUs were full.
     fn starting(&self, (from, to): (u64, u64), host: &Starved) -> Option<String> {
-        let states_at = |time: u64| -> BTreeMap<&String, NodeState> {
-            let earlier = self.facts.iter().filter(|it| it.run_ns <= time);
-            let states = earlier.filter_map(|it| match it.fact {
-                Fact::State { state, .. } => Some((it.nodes.first()?, state)),
-                _ => None,
-            });
-            states.collect()
-        };
-        let (then, last) = (states_at(from.midpoint(to)), states_at(u64::MAX));
+        let [then, last] = [from.midpoint(to), u64::MAX].map(|it| node_states::at(&self.facts, it));
         let is_slow = |node: &&&String| {
             let is_in_time = last[*node] == NodeState::Up && !self.has_own_limit;
             then[*node] == NodeState::Starting && (is_in_time || host.is_full())

@@ -4,7 +4,7 @@ use super::doubts::{Commit, Recorded};
 use super::*;
 use raftq_harness::clients::{Baseline, Pauses};
 use raftq_harness::starvation::Starved;
-use raftq_results::facts::{Fact, NodeState};
+use raftq_results::facts::{Fact, NodeState, ReportedRole};
 use raftq_results::stored_run::TimedFact;
 use std::time::Duration;
 
@@ -267,7 +267,9 @@ fn a_majority_that_is_still_starting_is_not_blamed_unless_it_hangs() {
     let doubts = |nodes: &[&str], up: Option<u64>, pressure_ns| {
         let state = |at, node, state| fact(at, node, Fact::State { state, how: String::new() });
         let mut facts: Vec<_> = nodes.iter().map(|it| state(30, it, NodeState::Starting)).collect();
-        facts.extend(nodes.iter().filter_map(|it| Some(state(up?, it, NodeState::Up))));
+        let role = |at, node, role| fact(at, node, Fact::Role { role, term: None });
+        facts.extend(nodes.iter().map(|it| role(30, it, ReportedRole::Silent)));
+        facts.extend(nodes.iter().filter_map(|it| Some(role(up?, it, ReportedRole::Follower))));
         let host = Starved { of_ns: S, pressure_ns, ..Starved::default() };
         Recorded { facts, nodes: 3, ..Recorded::default() }.doubt(WINDOW, &[], &host).is_some()
     };
