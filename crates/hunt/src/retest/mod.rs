@@ -244,7 +244,7 @@ fn why_unchecked(find: &Find, summary: &Summary) -> Option<String> {
     match find.violates.iter().filter_map(|it| symptom::holds(summary, it)).min() {
         _ if !is_judged => Some(why().unwrap_or_default()),
         Some(true) => None,
-        Some(false) if find.says.is_some() => Some(format!("`{names}` lacks the words of `says`")),
+        Some(false) if find.says.is_some() => Some(format!("`{names}` does not match `says`")),
         Some(false) => Some(why().unwrap_or(format!("`{names}` is violated in another way"))),
         None if summary.network.wire.is_none() => {
             Some(format!("the run has not checked `{names}`; invariants need a `protocol`"))
