@@ -39,8 +39,8 @@ impl Symptom {
         let start = summary.timeline.rules_start_ns.unwrap_or_default() as f64 / 1e9;
         let alarms = summary.network.wire.iter().flat_map(|wire| &wire.alarms);
         let invariants = CheckName::Invariants.word();
-        let counts = violated(summary).any(|it| it.check == invariants);
-        let of_wire = alarms.filter(|_| counts).map(|alarm| Self {
+        let finding = violated(summary).find(|it| it.check == invariants);
+        let of_wire = alarms.filter(|_| finding.is_some()).map(|alarm| Self {
             name: alarm.invariant.word().into(),
             check: invariants.into(),
             detail: alarm.said.clone(),
@@ -49,6 +49,10 @@ impl Symptom {
             ),
         });
         let mut all: Vec<Self> = of_wire.collect();
+        // The finding is about the first alarm, and also names what that rests on.
+        if let Some((first, finding)) = all.first_mut().zip(finding) {
+            first.detail.clone_from(&finding.detail);
+        }
         let has_alarms = !all.is_empty();
         let others = violated(summary).filter(|it| !has_alarms || it.check != invariants);
         all.extend(others.map(|finding| Self::of_check(summary, finding)));
