@@ -379,6 +379,7 @@ fn reading_messages_allocates_nothing() {
     for name in ["etcd34-2-writes", "hraft-2-writes", "nats29-2-writes", "raftrs-2-writes"] {
         let capture = captures::capture(name);
         let mut reader = Reader::new(capture.protocol, &capture.peers);
+        reader.recent_entries().reserve();
         let (mut messages, mut entries, mut kept) = (0, 0, 0);
         let mut read = |segments: &[captures::Captured]| {
             for (i, segment) in segments.iter().enumerate() {

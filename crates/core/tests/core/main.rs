@@ -19,6 +19,7 @@ mod window;
 mod wire_balance;
 mod wire_cuts;
 mod wire_described;
+mod wire_entries;
 mod wire_gaps;
 mod wire_golden;
 mod wire_tls;

@@ -94,7 +94,7 @@ impl Embedded {
         Step::Lost("neither a preamble nor a frame")
     }
 
-    fn frame(&mut self, bytes: &[u8], emit: Emit<'_>) -> Step {
+    fn frame(&mut self, bytes: &[u8], known: &mut Shared, emit: Emit<'_>) -> Step {
         let Some((length, rest)) = bytes.split_first_chunk::<LENGTH>() else {
             return Step::Need(LENGTH);
         };
@@ -114,6 +114,7 @@ impl Embedded {
         let Some(frame) = rest.get(..length) else { return Step::Need(whole) };
         match raftpb::read(frame, &mut self.entries) {
             Ok(read) => {
+                raftpb::keep_entries(frame, &self.entries, &mut known.recent);
                 emit(&read.message, &self.entries);
                 Step::Took(whole)
             }
@@ -131,7 +132,7 @@ impl Embedded {
 }
 
 impl Decoder for Embedded {
-    fn step(&mut self, way: Way, bytes: &[u8], _: &mut Shared, emit: Emit<'_>) -> Step {
+    fn step(&mut self, way: Way, bytes: &[u8], known: &mut Shared, emit: Emit<'_>) -> Step {
         if self.next[way.index()] == Next::Opening {
             let step = self.opening(way, bytes);
             if step != Step::Took(0) {
@@ -140,7 +141,7 @@ impl Decoder for Embedded {
         }
         match self.next[way.index()] {
             Next::End => Step::Lost("more than one line"),
-            _ => self.frame(bytes, emit),
+            _ => self.frame(bytes, known, emit),
         }
     }
 

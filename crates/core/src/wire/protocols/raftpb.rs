@@ -11,7 +11,9 @@
 
 use super::conf_change;
 use super::protobuf::{Broken, Fields, Value, varint};
-use crate::wire::message::{Entry, Kind, Member, MemberChanges, Message, Position};
+use crate::wire::described::value::Format;
+use crate::wire::message::{Entry, Group, Kind, Member, MemberChanges, Message, Position};
+use crate::wire::recent::RecentEntries;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// Limit of entries whose hash is returned for one message; further ones are only counted.
@@ -85,6 +87,19 @@ pub(crate) fn read(bytes: &[u8], entries: &mut Vec<Entry>) -> Result<Read, Broke
         raw.take(number, value, entries)?;
     }
     Ok(raw.read(entries))
+}
+
+/// Keeps the content of the entries that [`read`] has found in these bytes.
+pub(crate) fn keep_entries(bytes: &[u8], entries: &[Entry], recent: &mut RecentEntries) {
+    let contents = Fields::new(bytes).map_while(Result::ok).filter_map(|field| match field {
+        (7, Value::Bytes(content)) => Some(content),
+        _ => None,
+    });
+    entries.iter().zip(contents).for_each(|(entry, content)| keep_entry(*entry, content, recent));
+}
+
+pub(crate) fn keep_entry(entry: Entry, content: &[u8], recent: &mut RecentEntries) {
+    recent.see(&Group::ONLY, entry, Format::Protobuf as u8, content);
 }
 
 /// Reads the first part of a message whose rest is not available. `None` unless that has its type,

@@ -16,7 +16,7 @@
 //! of a lower one, and in a leader's log none of a higher one.
 
 use super::super::raftpb::{self, ENTRIES_MAX};
-use crate::wire::decoder::{Emit, KEPT_MAX, Step};
+use crate::wire::decoder::{Emit, KEPT_MAX, Shared, Step};
 use crate::wire::message::{Entry, Kind, Member, MemberChanges, Message, Position};
 use raftq_common::number::to_usize;
 
@@ -97,14 +97,20 @@ impl Frames {
     }
 
     /// One step through the bytes of a body; `left` is how many it still has, if known.
-    pub(super) fn step(&mut self, bytes: &[u8], left: Option<u64>, emit: Emit<'_>) -> Step {
+    pub(super) fn step(
+        &mut self,
+        bytes: &[u8],
+        left: Option<u64>,
+        known: &mut Shared,
+        emit: Emit<'_>,
+    ) -> Step {
         match self.body {
             Body::Other => Step::Skip(left.unwrap_or(u64::MAX)),
             Body::Stream => Step::Lost("a response without a known request"),
-            Body::Messages => self.message(bytes, 0, emit),
-            Body::Appends => self.append_frame(bytes, emit),
+            Body::Messages => self.message(bytes, 0, known, emit),
+            Body::Appends => self.append_frame(bytes, known, emit),
             Body::Snapshot => {
-                let step = self.message(bytes, 0, emit);
+                let step = self.message(bytes, 0, known, emit);
                 if matches!(step, Step::Took(_) | Step::Skip(_)) {
                     self.body = Body::Other;
                 }
@@ -112,7 +118,7 @@ impl Frames {
             }
             Body::Post => match left {
                 Some(left) if left > KEPT_MAX as u64 => self.front(bytes, 0, left, emit),
-                Some(left) => self.whole(bytes, 0, to_usize(left), emit),
+                Some(left) => self.whole(bytes, 0, to_usize(left), known, emit),
                 // etcd always sends its length.
                 None => Step::Lost("a posted message of unknown length"),
             },
@@ -120,7 +126,7 @@ impl Frames {
     }
 
     /// Reads a length and a message, which come after `head` bytes.
-    fn message(&mut self, bytes: &[u8], head: usize, emit: Emit<'_>) -> Step {
+    fn message(&mut self, bytes: &[u8], head: usize, known: &mut Shared, emit: Emit<'_>) -> Step {
         let Some(length) = number(&bytes[head..]) else { return Step::Need(head + LENGTH) };
         if length == 0 || length > FRAME_MAX {
             return Step::Lost("a frame of no possible length");
@@ -129,14 +135,22 @@ impl Frames {
         if length + start as u64 > KEPT_MAX as u64 {
             return self.front(bytes, start, length, emit);
         }
-        self.whole(bytes, start, to_usize(length), emit)
+        self.whole(bytes, start, to_usize(length), known, emit)
     }
 
-    fn whole(&mut self, bytes: &[u8], start: usize, length: usize, emit: Emit<'_>) -> Step {
+    fn whole(
+        &mut self,
+        bytes: &[u8],
+        start: usize,
+        length: usize,
+        known: &mut Shared,
+        emit: Emit<'_>,
+    ) -> Step {
         let end = start + length;
         let Some(frame) = bytes.get(start..end) else { return Step::Need(end) };
         match raftpb::read(frame, &mut self.entries) {
             Ok(read) => {
+                raftpb::keep_entries(frame, &self.entries, &mut known.recent);
                 self.inherit(&read.message);
                 emit(&read.message, &self.entries);
                 Step::Took(end)
@@ -173,9 +187,9 @@ impl Frames {
         self.position = last.or(before).filter(|_| counted);
     }
 
-    fn append_frame(&mut self, bytes: &[u8], emit: Emit<'_>) -> Step {
+    fn append_frame(&mut self, bytes: &[u8], known: &mut Shared, emit: Emit<'_>) -> Step {
         match (self.open, bytes[0]) {
-            (Some(open), _) if open.left > 0 => self.entry(bytes, open),
+            (Some(open), _) if open.left > 0 => self.entry(bytes, open, known),
             (Some(open), _) => self.commit(bytes, &open, emit),
             (None, ALIVE) => {
                 let Route { from, to } = self.route;
@@ -195,12 +209,12 @@ impl Frames {
                 self.entries.clear();
                 Step::Took(1 + LENGTH)
             }
-            (None, MESSAGE) => self.message(bytes, 1, emit),
+            (None, MESSAGE) => self.message(bytes, 1, known, emit),
             _ => Step::Lost("no tag of a msgapp stream"),
         }
     }
 
-    fn entry(&mut self, bytes: &[u8], mut open: Open) -> Step {
+    fn entry(&mut self, bytes: &[u8], mut open: Open, known: &mut Shared) -> Step {
         let Some(length) = number(bytes) else { return Step::Need(LENGTH) };
         if length > FRAME_MAX {
             return Step::Lost("an entry of no possible length");
@@ -219,6 +233,7 @@ impl Frames {
         if self.entries.len() < ENTRIES_MAX {
             self.entries.push(entry);
         }
+        raftpb::keep_entry(entry, frame, &mut known.recent);
         open.last = Some(entry.at);
         self.open = Some(open);
         Step::Took(end)

@@ -196,12 +196,12 @@ impl Etcd {
 }
 
 impl Decoder for Etcd {
-    fn step(&mut self, way: Way, bytes: &[u8], _: &mut Shared, emit: Emit<'_>) -> Step {
+    fn step(&mut self, way: Way, bytes: &[u8], known: &mut Shared, emit: Emit<'_>) -> Step {
         let lane = &mut self.lanes[way.index()];
         match lane.next {
             Next::Head => self.head(way, bytes),
             Next::ChunkHead => lane.chunk_head(bytes),
-            Next::Body(left) | Next::Chunk(left) => lane.body(bytes, left, emit),
+            Next::Body(left) | Next::Chunk(left) => lane.body(bytes, left, known, emit),
             Next::ChunkEnd => match bytes {
                 [b'\r', b'\n', ..] => {
                     lane.next = Next::ChunkHead;
@@ -296,16 +296,16 @@ impl Lane {
     }
 
     /// One step through a body or a chunk that has `left` bytes left.
-    fn body(&mut self, bytes: &[u8], left: u64, emit: Emit<'_>) -> Step {
+    fn body(&mut self, bytes: &[u8], left: u64, known: &mut Shared, emit: Emit<'_>) -> Step {
         let shown = &bytes[..usize::try_from(left).map_or(bytes.len(), |l| l.min(bytes.len()))];
         let chunked = matches!(self.next, Next::Chunk(_));
         self.frames.recognize(shown, left);
         let step = if self.skip > 0 {
             self.pass(left)
         } else if self.kept.is_empty() {
-            self.in_place(shown, left, chunked, emit)
+            self.in_place(shown, left, chunked, known, emit)
         } else {
-            self.put_together(shown, emit)
+            self.put_together(shown, known, emit)
         };
         let passed = match step {
             Step::Took(len) => len as u64,
@@ -328,8 +328,15 @@ impl Lane {
         Step::Skip(now)
     }
 
-    fn in_place(&mut self, shown: &[u8], left: u64, chunked: bool, emit: Emit<'_>) -> Step {
-        match self.frames.step(shown, (!chunked).then_some(left), emit) {
+    fn in_place(
+        &mut self,
+        shown: &[u8],
+        left: u64,
+        chunked: bool,
+        known: &mut Shared,
+        emit: Emit<'_>,
+    ) -> Step {
+        match self.frames.step(shown, (!chunked).then_some(left), known, emit) {
             Step::Need(need) if need as u64 > left => {
                 if !chunked {
                     return Step::Lost("a body that ends within its message");
@@ -346,11 +353,11 @@ impl Lane {
         }
     }
 
-    fn put_together(&mut self, shown: &[u8], emit: Emit<'_>) -> Step {
+    fn put_together(&mut self, shown: &[u8], known: &mut Shared, emit: Emit<'_>) -> Step {
         let more = shown.len().min(self.need - self.kept.len());
         self.kept.extend_from_slice(&shown[..more]);
         if self.kept.len() == self.need {
-            match self.frames.step(&self.kept, None, emit) {
+            match self.frames.step(&self.kept, None, known, emit) {
                 Step::Need(need) => self.need = need,
                 Step::Took(len) if len == self.kept.len() => self.kept.clear(),
                 Step::Skip(len) => {

@@ -3,8 +3,10 @@
 use crate::packet::Endpoint;
 use crate::wire::change::{Change, Form, Suffrage, Tag};
 use crate::wire::decoder::KEPT_MAX;
-use crate::wire::message::{Entry, Member, MemberChanges, Position};
+use crate::wire::described::value::Format;
+use crate::wire::message::{Entry, Group, Member, MemberChanges, Position};
 use crate::wire::protocols::msgpack::{Stop, Values};
+use crate::wire::recent::RecentEntries;
 use std::net::SocketAddr;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -126,9 +128,16 @@ impl Body {
     }
 
     /// Continues reading, as far as the available bytes allow.
-    pub(super) fn read(&mut self, bytes: &[u8]) -> Read {
-        let mut done = 0;
+    pub(super) fn read(&mut self, bytes: &[u8], recent: &mut RecentEntries) -> Read {
+        // Where the present entry begins, if that is in these bytes, and its place in the list.
+        let (mut done, mut begun) = (0, None::<(usize, usize)>);
         loop {
+            if self.entry.is_none()
+                && let Some((start, place)) = begun.replace((done, self.listed.len()))
+                && let Some(entry) = self.listed.get(place)
+            {
+                recent.see(&Group::ONLY, *entry, Format::Msgpack as u8, &bytes[start..done]);
+            }
             if self.pairs == 0 && self.entries == 0 && self.entry.is_none() {
                 return Read::Whole(done);
             }

@@ -31,6 +31,7 @@ use crate::membership::TakesEffect;
 use crate::wire::decoder::{Connection, Decoder, Emit, KEPT_MAX, Shared, Step, Unframed, Way};
 use crate::wire::message::{Entry, Kind, Member, Message, Position};
 use crate::wire::protocol::{Protocol, Quirks};
+use crate::wire::recent::RecentEntries;
 pub(super) use body::member_at;
 use body::{Body, Fields, Read};
 use raftq_common::number::{to_u32, to_usize};
@@ -292,7 +293,7 @@ fn request(head: Head, fields: &Fields) -> Message {
 }
 
 impl Decoder for Hashicorp {
-    fn step(&mut self, way: Way, bytes: &[u8], _: &mut Shared, emit: Emit<'_>) -> Step {
+    fn step(&mut self, way: Way, bytes: &[u8], known: &mut Shared, emit: Emit<'_>) -> Step {
         if self.opens[way.index()] {
             let opening = OPENINGS.contains(&bytes[0]);
             match bytes.get(1) {
@@ -320,7 +321,7 @@ impl Decoder for Hashicorp {
                 Err(_) => return Step::Lost("neither a request nor a response"),
             },
         };
-        let step = match open.body.read(&bytes[done..]) {
+        let step = match open.body.read(&bytes[done..], &mut known.recent) {
             Read::Whole(_) if !open.is_complete() => {
                 return Step::Lost("an incomplete message");
             }
@@ -368,7 +369,7 @@ impl Decoder for Hashicorp {
             if !self.fits(way, open.head) {
                 return None;
             }
-            match open.body.read(&bytes[at + len..]) {
+            match open.body.read(&bytes[at + len..], &mut RecentEntries::default()) {
                 Read::Whole(more) if open.is_complete() => at += len + more,
                 Read::Whole(_) | Read::Wrong(_) => return None,
                 Read::Part(_) | Read::Need(_) | Read::Skip(_) => break,
