@@ -320,6 +320,10 @@ impl Observer {
             Invariant::LeaderCompleteness => {
                 self.groups.iter().find_map(|(_, logs)| logs.deposed.why_open())
             }
+            Invariant::KeepsEntries
+            | Invariant::VotesUpToDate
+            | Invariant::AcceptsMatch
+            | Invariant::MajorityCommits => self.conformance.unpaired(),
             Invariant::ElectionSafety | Invariant::OneVote => {
                 self.members.namesakes().map(|_| "two nodes have the same `from`")
             }

@@ -49,6 +49,9 @@ const WITHHELD_MAX: usize = 4_096;
 /// How long after a gap the terms that are seen may have begun before its end.
 const SETTLING: Nanos = Nanos::from_secs(1);
 
+const UNPAIRED: &str = "after an append without a response, later responses may belong to any \
+                        append: add `id` or `match_index` to the description";
+
 /// A message between two known nodes.
 #[derive(Clone, Debug)]
 struct Sent {
@@ -147,6 +150,11 @@ impl Conformance {
             () if !check.fits(quirks) => Some("followers catch up by other messages"),
             () => self.accusations.obstacle(check),
         }
+    }
+
+    /// Why what followers have acknowledged was checked only in part.
+    pub(super) fn unpaired(&self) -> Option<&'static str> {
+        self.requests.is_out_of_step().then_some(UNPAIRED)
     }
 
     /// The violations that may have another explanation, each with that.

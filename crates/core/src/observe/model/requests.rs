@@ -8,7 +8,7 @@ use super::adopted_term;
 use crate::observe::{Event, Seen};
 use crate::packet::NodeId;
 use crate::time::Nanos;
-use crate::wire::{Exchange, Group, Kind, Quirks, Way};
+use crate::wire::{Exchange, Group, Kind, Message, Quirks, Way};
 use rustc_hash::FxHashMap;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -16,6 +16,9 @@ use std::sync::Arc;
 /// Limits of the connections, exchanges or links with open requests, and of the requests on each.
 const FLOWS_MAX: usize = 4_096;
 const OPEN_MAX: usize = 256;
+
+/// So many acknowledgements in a row of which the request is unknown are more than a backlog.
+const UNPAIRED_MAX: usize = 32;
 
 /// A request.
 #[derive(Clone, Debug)]
@@ -33,7 +36,9 @@ pub(in crate::observe) struct Request {
 struct Open {
     requests: VecDeque<Request>,
     unanswered: usize,
-    /// Whether there were too many. The direction stays unknown.
+    /// The acknowledgements since then that show neither their request nor an index.
+    unpaired: usize,
+    /// Whether there were too many to keep.
     is_full: bool,
     /// Whether it has the only request of its exchange.
     is_call: bool,
@@ -54,6 +59,8 @@ struct Counted {
     since: Nanos,
     /// Whether a response has come without a request, so that counting proves nothing.
     has_unasked: bool,
+    /// The directions that have reached [`UNPAIRED_MAX`], and were not answered whole after that.
+    out_of_step: usize,
 }
 
 /// The last index that a leader's message covers.
@@ -87,11 +94,18 @@ impl OpenRequests {
 
     /// The requests of which a response answers one, the oldest first. Empty if they are unknown.
     pub(in crate::observe) fn answer(&mut self, seen: &Seen, quirks: Quirks) -> Vec<Request> {
-        let of_connection = self.by_connection.answer(seen, None, quirks);
-        let Some(exchange) = seen.message.exchange else { return of_connection };
-        let own = self.by_exchange.answer(seen, Some(exchange), quirks);
+        let Message { exchange, granted, index, .. } = seen.message;
+        let needs_request = granted == Some(true) && (index.is_none() || quirks.index_is_last());
+        let own = exchange.map(|it| self.by_exchange.answer(seen, Some(it), quirks, needs_request));
         // Responses may have a stream of their own.
-        if own.is_empty() && exchange.is_shared { of_connection } else { own }
+        let own = own.filter(|own| !own.is_empty() || is_call(exchange));
+        let other = self.by_connection.answer(seen, None, quirks, needs_request && own.is_none());
+        own.unwrap_or(other)
+    }
+
+    /// Whether a request without a response has hidden what later responses acknowledge.
+    pub(in crate::observe) const fn is_out_of_step(&self) -> bool {
+        self.by_exchange.out_of_step + self.by_connection.out_of_step > 0
     }
 }
 
@@ -134,11 +148,17 @@ impl Counted {
             open.requests = VecDeque::new();
         } else {
             open.requests.push_back(request);
-            open.unanswered += 1;
         }
+        open.unanswered += 1;
     }
 
-    fn answer(&mut self, seen: &Seen, exchange: Option<Exchange>, quirks: Quirks) -> Vec<Request> {
+    fn answer(
+        &mut self,
+        seen: &Seen,
+        exchange: Option<Exchange>,
+        quirks: Quirks,
+        needs_request: bool,
+    ) -> Vec<Request> {
         if !self.follows(seen, exchange, quirks) {
             return Vec::new();
         }
@@ -147,17 +167,18 @@ impl Counted {
             self.has_unasked |= self.follows(seen, None, quirks);
             return Vec::new();
         };
-        if open.is_full {
-            return Vec::new();
-        }
-        let requests = if quirks.responds_in_order() {
+        let requests: Vec<_> = if quirks.responds_in_order() {
             open.requests.pop_front().into_iter().collect()
         } else {
             open.requests.iter().cloned().collect()
         };
         open.unanswered -= 1;
         if open.unanswered == 0 {
+            self.out_of_step -= usize::from(open.unpaired >= UNPAIRED_MAX);
             self.open.remove(&key);
+        } else if needs_request && requests.len() != 1 {
+            open.unpaired += 1;
+            self.out_of_step += usize::from(open.unpaired == UNPAIRED_MAX);
         }
         requests
     }

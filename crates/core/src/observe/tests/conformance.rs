@@ -231,6 +231,22 @@ fn a_later_gap_does_not_excuse_a_violation_that_is_in_doubt() {
 }
 
 #[test]
+fn responses_without_an_index_are_undecided_while_an_earlier_append_has_none() {
+    let is_open = |appends: u64, response: &str, last: &str| {
+        let both = |i| format!("n1>n2 append 2 at {i}/2 + {}/2c; {response}; ", i + 1);
+        let script = after(&((3..3 + appends).map(both).collect::<String>() + last));
+        let state = watch_with(&script, DESCRIBED).finish().state_of(Invariant::KeepsEntries);
+        matches!(state, Some(InvariantState::Open(why)) if why.contains("`id`"))
+    };
+    for appends in [40, 300] {
+        assert!(is_open(appends, "n2>n1 took 2", ""));
+        assert!(is_open(appends, "n2>n1 took 2", "replace n3"));
+        assert!(!is_open(appends, "n2>n1 took 2", "n2>n1 took 2"));
+        assert!(!is_open(appends, "n2>n1 took 2 3", ""));
+    }
+}
+
+#[test]
 fn an_index_that_may_be_another_number_accuses_no_node() {
     let script = after("n2>n1 took 2 2; n1>n2 beat 2 commit 3");
     assert_eq!(watch(&script).alarms().len(), 1);

@@ -228,7 +228,7 @@ fn message(words: &[&str], from: Member, to: Member, group: Group) -> (Message, 
     message.from = behind("as").map(member).or(message.from);
     message.commit = behind("commit").map(number);
     if kind == Kind::AppendResponse {
-        message.index = Some(number(words[2]));
+        message.index = words.get(2).map(|word| number(word));
     }
     let entries = words.iter().skip_while(|word| **word != "+").skip(1);
     let entries: Vec<Entry> = entries
