@@ -113,6 +113,7 @@ pub(super) fn answer(stacks: &mut Stacks, question: &Question) -> SocketOwner {
 fn from_owner(owner: Owner, all_listen: bool) -> SocketOwner {
     match owner {
         Owner::Node(node) => SocketOwner::Node(node),
+        Owner::Raftq => SocketOwner::Stranger,
         Owner::Stranger if all_listen => SocketOwner::Stranger,
         Owner::Orphan | Owner::Gone => SocketOwner::Closed,
         Owner::Stranger | Owner::Ambiguous(_) | Owner::Unseen => SocketOwner::Unknown,

@@ -162,6 +162,20 @@ fn a_stranger_is_no_node_each_time() {
 }
 
 #[test]
+fn the_own_process_is_not_taken_for_a_node_that_is_down() {
+    in_namespace(|| {
+        let _n1 = listening(P1);
+        let mut owners = owners(&[P1, P2]);
+        owners.refresh().unwrap();
+        for _ in 0..2 {
+            let stream = std::net::TcpStream::connect(P1).unwrap();
+            let local = end(&stream.local_addr().unwrap().to_string());
+            assert_eq!(tcp(&mut owners, local, end(P1)), Owner::Raftq);
+        }
+    });
+}
+
+#[test]
 fn a_stranger_that_begins_to_listen_becomes_a_node() {
     in_namespace(|| {
         let (_n1, mut n2) = (listening(P1), Role::spawn());

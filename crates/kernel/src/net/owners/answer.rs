@@ -61,6 +61,8 @@ pub enum Owner {
     /// A process that holds no peer port at this moment: a client, a scraper, or a node that
     /// dials before it listens.
     Stranger,
+    /// raftq itself, as a client of a node that has only one port.
+    Raftq,
     /// One of these nodes: a process that holds the peer ports of several. The set has one member
     /// if a stranger may have sent the packet as well (a shared UDP port).
     Ambiguous(NodeSet),
@@ -138,6 +140,7 @@ impl fmt::Display for Owner {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Node(node) => write!(f, "node {}", node.0),
+            Self::Raftq => f.write_str("raftq itself"),
             Self::Stranger => f.write_str("a process that is not a node"),
             Self::Ambiguous(nodes) => {
                 let ids: Vec<String> = nodes.iter().map(|node| node.0.to_string()).collect();

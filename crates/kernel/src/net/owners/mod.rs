@@ -80,6 +80,10 @@ struct Scan {
     refused: usize,
 }
 
+fn stranger(pid: u32) -> Owner {
+    if pid == std::process::id() { Owner::Raftq } else { Owner::Stranger }
+}
+
 impl Owners {
     /// Opens a `sock_diag` socket in the network namespace of the calling thread, where it stays.
     ///
@@ -217,8 +221,8 @@ impl Owners {
             // sockets.
             let strangers: Vec<u32> = self.strangers.iter().copied().collect();
             scan = self.scan(&strangers, Some(sock.inode));
-            if scan.nodes.is_empty() && scan.stranger.is_some() {
-                return Ok(Owner::Stranger);
+            if let Some(pid) = scan.stranger.filter(|_| scan.nodes.is_empty()) {
+                return Ok(stranger(pid));
             }
         }
         if scan.nodes.is_empty() {
@@ -231,7 +235,7 @@ impl Owners {
         if let Some(pid) = scan.stranger {
             self.strangers.truncate(STRANGERS_MAX - 1);
             self.strangers.push_front(pid);
-            return Ok(Owner::Stranger);
+            return Ok(stranger(pid));
         }
         // It was closed while we looked, or we cannot see which process holds it.
         let now = self.now(proto, sock)?;
@@ -378,7 +382,10 @@ impl Owners {
             }
             let holds_wanted = fds.iter().any(|fd| Some(fd.inode) == wanted);
             if nodes.is_empty() {
-                scan.stranger = if holds_wanted { Some(*pid) } else { scan.stranger };
+                // A child of raftq has its sockets, too, until it executes its program.
+                if holds_wanted && scan.stranger != Some(std::process::id()) {
+                    scan.stranger = Some(*pid);
+                }
                 continue;
             }
             scan.holders.push((*pid, nodes));
