@@ -16,6 +16,9 @@ const BASELINE_GAP: u64 = 3_000_000_000;
 /// A leader that commits so many entries makes progress. It writes one or two by itself.
 const COMMITS_MIN: u64 = 5;
 
+const NO_BASELINE: &str =
+    "none had succeeded before either, and the CPUs were full; use an idle host, or more `warm_up`";
+
 /// A commit index that a leader has sent.
 #[derive(Clone, Copy)]
 pub(super) struct Commit {
@@ -70,6 +73,10 @@ impl Recorded {
         self.failed_baseline(window.0, samples)
             .or_else(|| self.progress(window))
             .or_else(|| self.starting(window, host))
+            .or_else(|| {
+                let has_worked = samples.iter().any(|it| it.ok && it.known < window.0);
+                (!has_worked && host.is_full()).then(|| NO_BASELINE.into())
+            })
     }
 
     fn failed_baseline(&self, until: u64, samples: &[Sample]) -> Option<String> {

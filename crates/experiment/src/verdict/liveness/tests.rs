@@ -250,6 +250,14 @@ fn writes_have_to_succeed_until_the_first_fault() {
 }
 
 #[test]
+fn on_full_cpus_a_write_has_to_succeed_before() {
+    let host = Starved { of_ns: S, pressure_ns: Some(S), ..Starved::default() };
+    let sample = |at| [Sample { sent: S, known: at * S, node: 0, ok: true }];
+    let doubts = |at| Recorded::default().doubt(WINDOW, &sample(at), &host).is_some();
+    assert_eq!([2, 31].map(doubts), [false, true]);
+}
+
+#[test]
 fn commits_are_progress_unless_they_are_old_or_those_of_ever_new_leaders() {
     let doubts = |of: fn(u64) -> (u64, u64)| {
         let commit = |at| Commit { at: at * S, term: of(at).0, index: of(at).1 };
@@ -271,7 +279,8 @@ fn a_majority_that_is_still_starting_is_not_blamed_unless_it_hangs() {
         facts.extend(nodes.iter().map(|it| role(30, it, ReportedRole::Silent)));
         facts.extend(nodes.iter().filter_map(|it| Some(role(up?, it, ReportedRole::Follower))));
         let host = Starved { of_ns: S, pressure_ns, ..Starved::default() };
-        Recorded { facts, nodes: 3, ..Recorded::default() }.doubt(WINDOW, &[], &host).is_some()
+        let worked = [Sample { sent: S, known: S, node: 0, ok: true }];
+        Recorded { facts, nodes: 3, ..Recorded::default() }.doubt(WINDOW, &worked, &host).is_some()
     };
     assert!(doubts(&["n1", "n2"], Some(50), None) && doubts(&["n1", "n2"], None, Some(S)));
     assert!(!doubts(&["n1", "n2"], None, None) && !doubts(&["n1", "n2"], Some(31), Some(S)));
