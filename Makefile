@@ -22,7 +22,7 @@ need.etcd := demo-etcd
 need.test := setup-test test test-quick tests-built
 need.user := setup finds $(FINDS:%=find-%) $(SCENARIOS:%=test-%) test-upgrade test-bugs test-bugs-wire \
 	test-healthy test-busy test-all bench bench-clients bench-fleet bench-disk bench-hunt bench-bugs \
-	bench-mutants bench-shrink bench-fixes
+	bench-mutants bench-shrink bench-fixes bench-several bench-busy
 need.long := test-timing test-mistakes test-endings test-deaths test-steady
 need.dev := setup-dev check lint lint-scripts lint-web test-fleet page pictures
 need.labs := setup-labs setup-systems test-labs test-systems
@@ -111,6 +111,8 @@ help-all: help
 	@echo 'make bench-mutants    which mutants of hashicorp/raft it finds (the same variables)'
 	@echo 'make bench-shrink     how well raftq shrink reduces five of them (BUGS=names)'
 	@echo 'make bench-fixes      ten of them from the hunt to the proof of their fix (SEED=n BUGS=names)'
+	@echo 'make bench-several    the finds of hunts with three of them at once (BUGS=names)'
+	@echo 'make bench-busy       the finds of hunts beside twenty busy processes'
 	@echo 'make bench-check      how long raftq check takes for each workload, and how much memory'
 	@echo 'make bench-decode     what reading a message on the wire costs, on captures of real clusters'
 	@echo 'make bench-table      what 10,000 rules cost: to compile, and by packet (needs valgrind)'
@@ -286,6 +288,10 @@ bench-shrink: build-raftq
 bench-fixes: build-raftq
 	@tools/run.sh root bench/fix_bugs.py --raftq $(TARGET)/release/raftq --seed $(or $(SEED),1) \
 		--out $(TARGET)/fix-bugs/$$(date +%Y%m%dT%H%M%S) $(BUGS)
+
+bench-several bench-busy: bench-%: build-raftq
+	@tools/run.sh root bench/hunt_finds.py $* --raftq $(TARGET)/release/raftq \
+		--out $(TARGET)/hunt-finds/$$(date +%Y%m%dT%H%M%S) $(BUGS)
 
 bench-check: build-bench
 	@tools/run.sh user $(TARGET)/release/raftq-bench check --raftq $(TARGET)/release/raftq

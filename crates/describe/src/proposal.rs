@@ -83,7 +83,7 @@ pub fn propose(recording: &Recording, protos: Option<&Protos>) -> Result<Proposa
     let mut value: String = text.lines().flat_map(|line| ["\n  ", line]).collect();
     for (field, why) in &left_out {
         let _ = write!(value, "\n  # Left out: {field}, since {why}");
-        let _ = write!(choice, ", without {field}");
+        let _ = write!(choice, ", without the guess {field}");
     }
     let seen = format!("{listed}\nWith the proposed description:\n{}", decoded.summary());
     Ok(Proposal { value: value + "\n", choice, seen })

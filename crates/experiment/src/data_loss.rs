@@ -39,14 +39,14 @@ impl Marker {
         cluster.clients().inside(|| wait_for("the first write", ATTEMPTS, STEP, stored).ok())
     }
 
-    /// Whether the nodes that response agree that the marker is missing. Stale reads get some time.
+    /// Whether the nodes that respond agree that the marker is missing. Stale reads get some time.
     #[expect(clippy::unused_self, reason = "it proves that there was a marker")]
-    pub(super) fn is_gone(self, cluster: &Cluster, sessions: &Sessions) -> Result<bool> {
-        let mut is_gone = false;
+    pub(super) fn is_gone(self, cluster: &Cluster, sessions: &Sessions) -> Result<Option<bool>> {
+        let mut is_gone = None;
         let found = || {
             let mut answers = (0..cluster.size()).filter_map(|node| read(sessions, node));
             answers.find(|exists| {
-                is_gone = !exists;
+                is_gone = Some(!exists);
                 *exists
             })
         };

@@ -1,24 +1,20 @@
 //! `raftq hunt`: runs one plan after the other, and keeps the violations.
-//!
-//! Each violation ends its run, so later runs skip what would only show the same find again. After
-//! a find in nodes that write no file, they skip all restarts. After a find that follows the first
-//! start, they skip that move, once it has been tried on ext4. After a find only on the strict
-//! disk, they skip that disk. After the same find twice, and in a fifth of all runs, they skip its
-//! fault; without a fault, the moves that have led to it twice.
 
+mod adapt;
 mod confirm;
 mod record;
 mod resume;
 
 use super::fault::{self, Fault};
-use super::finds::{self, Known, ViolatingRun};
+use super::finds::Known;
 use super::jobs::Jobs;
 use super::move_choice::MoveSelection;
 use super::runs::{Ended, Runs, violated};
 use super::space::{Plan, Space};
 use super::state::{State, whole_line};
 use super::{episodes, page, survey};
-use confirm::Suspicion;
+use adapt::adapt;
+use confirm::Suspicions;
 use fastrand::Rng;
 use raftq_common::clock::{now, since};
 use raftq_common::{Error, clock};
@@ -40,9 +36,6 @@ use raftq_scenario::{Replacements, Scenario, is_scenario};
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-
-/// A bug that has ended one run in so many keeps the hunt from others.
-const FREQUENT: u64 = 5;
 
 /// How often a node is probed during an election, and the longest time between two probes. More
 /// would take the CPU time of further clusters.
@@ -168,8 +161,11 @@ impl Hunt {
         let mut state = State::open(&self.out, cluster)?;
         state.known = self.known.as_deref().map(Known::read).transpose()?.unwrap_or_default();
         let mut runs = Runs::new(&self.out, self.run_timeout)?;
-        self.resume(&mut state, &mut runs, status)?;
+        let others = self.resume(&mut state, &mut runs, status)?;
         let before = state.new_finds();
+        for (plan, ended) in others {
+            status.say(&self.record(&mut state, &plan, &ended)?);
+        }
         if state.count() > 0 {
             status.say(&format!("going on after run {} in {}", state.count(), self.out.display()));
         }
@@ -200,7 +196,11 @@ impl Hunt {
         options: &[String],
     ) -> Result<u8, Error> {
         space.remarks().for_each(|remark| status.say(remark));
+        let (has_survey, opened) = (space.unread.is_some(), now());
         let (mut state, mut runs, known) = self.open(space, status)?;
+        // A survey is part of the hunt's time, but leaves half of that to the runs.
+        let surveyed =
+            (has_survey && state.seconds == 0.0).then(|| since(opened).min(self.lasts / 2));
         if let Some(fleet) = self.fleet.clone() {
             runs.use_fleet(fleet, self.jobs)?;
         }
@@ -212,18 +212,23 @@ impl Hunt {
         status.say(&format!("hunting, {count}; Ctrl-C ends it. Faults: {faults}"));
         let (earlier, mut last_error) = (state.count(), None);
         let mut waiting = VecDeque::from(state.planned.clone());
-        let (mut began, mut failures) = (now(), FAILURES_MAX - 2);
-        let (mut suspicions, mut is_interrupted) = (Vec::new(), false);
+        let (mut began, mut failures) =
+            (now().saturating_sub(surveyed.unwrap_or_default()), FAILURES_MAX - 2);
+        let (mut suspicions, mut is_interrupted) = (Suspicions::default(), false);
         while !(self.wants_one && state.new_finds() > known) {
             // Read once, so that every job gets a run however long planning takes.
             let left = self.lasts.saturating_sub(since(began));
             if self.fleet.is_none() {
                 jobs.measure(now(), runs.count());
             }
-            // After its time, a hunt repeats only what its exit code depends on.
-            suspicions.retain(|_| !left.is_zero() || state.new_finds() == 0);
-            if let Some(one) = suspicions.pop_if(|_| runs.count() == 0 && !clock::interrupted()) {
-                let end = self.confirm(&one, (space, &mut state), &mut runs, status)?;
+            if left.is_zero() {
+                suspicions.keep_decisive(&state, self.running.is_some());
+            }
+            if let Some(one) =
+                suspicions.waiting.pop_if(|_| runs.count() == 0 && !clock::interrupted())
+            {
+                let ends_at = began.saturating_add(self.lasts);
+                let end = self.confirm(&one, ends_at, (space, &mut state), &mut runs, status)?;
                 self.save(space, &mut state, status)?;
                 if has_to_end(end, None, &state, status)? {
                     break;
@@ -235,7 +240,7 @@ impl Hunt {
                 is_interrupted = true;
                 runs.interrupt();
             }
-            let is_open = !left.is_zero() && suspicions.is_empty();
+            let is_open = !left.is_zero() && suspicions.waiting.is_empty();
             while is_open && runs.count() < runs.capacity().unwrap_or(jobs.count()) {
                 let plan = match waiting.pop_front() {
                     None => self.plan(space, &mut state, left, &mut rng)?,
@@ -271,7 +276,7 @@ impl Hunt {
             }
             let episodes = episodes::begun(&ended.run(), None);
             status.say(&self.record(&mut state, &plan, &ended)?);
-            suspicions.extend(Suspicion::of_last(&state, &plan, episodes)?);
+            suspicions.add(&state, (&plan, &ended), episodes)?;
             self.save(space, &mut state, status)?;
             if has_to_end(no_room, self.left_fault(&ended), &state, status)? {
                 break;
@@ -445,48 +450,4 @@ fn has_to_end(
         (Some(why), None) => status.warn(&ends(why)),
     }
     Ok(true)
-}
-
-/// Leaves out what would only show the bugs again that were found, since each ends its run.
-fn adapt(space: &mut Space, state: &mut State, status: &mut Status) {
-    let mut notes = Vec::new();
-    let has_forgotten = |it: &ViolatingRun| {
-        ["terms_hold", "keeps_entries"].contains(&it.cause.as_str()) || it.checks.contains("data")
-    };
-    let is_shown = state.found.iter().any(has_forgotten) || state.found.len() > 1;
-    if state.is_in_memory && is_shown && space.leave_out_restarts() {
-        notes.push("the nodes seem to store nothing, so later runs restarted none".to_owned());
-    }
-    // A fault is used again when its bug has turned out not to need it.
-    space.spent_faults.clear();
-    space.repeats_first_start = false;
-    for (bug, all) in finds::by_bug(&state.found) {
-        let runs = all.last().map_or(0, |found| found.run());
-        let is_frequent = all.len() > 1 && all.len() as u64 * FREQUENT >= runs;
-        let family = if bug == all[0].key() { all[0].after.as_str() } else { "" };
-        let is_strict = all.iter().all(|found| found.is_strict == Some(true));
-        let faults: &[Fault] = match Fault::named(family) {
-            Some(Fault::FirstStart)
-                if is_strict && state.first_starts_on_ext4 == 0 && space.chooses_disk() =>
-            {
-                space.repeats_first_start = true;
-                &[]
-            }
-            Some(Fault::FirstStart) => &[Fault::FirstStart],
-            _ if is_strict => &[Fault::StrictDisk],
-            _ if is_frequent => finds::faults_of(family),
-            _ => &[],
-        };
-        let mut left_out = space.leave_out_faults(faults);
-        let moves = all.iter().flat_map(|found| &found.moves).filter(|_| is_frequent);
-        let is_repeated = |name: &&String| moves.clone().filter(|it| it == name).count() > 1;
-        let repeated = moves.clone().filter(is_repeated).filter(|_| family.is_empty());
-        left_out.extend(repeated.filter(|name| space.spent.insert((*name).clone())).cloned());
-        if !left_out.is_empty() {
-            notes.push(format!("to get past `{bug}`, later runs left out {}", left_out.join(", ")));
-        }
-    }
-    for note in notes {
-        state.adjust(note, status);
-    }
 }

@@ -53,14 +53,7 @@ pub(super) fn draw(run: &Path, check: &str) -> Result<String, String> {
         }
     }
     let mut end = rows.iter().map(|row| row.at).max().unwrap_or(u64::MAX);
-    if let Some(alarm) = summary
-        .network
-        .wire
-        .iter()
-        .flat_map(|wire| &wire.alarms)
-        .next()
-        .filter(|_| check == "invariants")
-    {
+    if let Some(alarm) = summary.main_alarm().filter(|_| check == "invariants") {
         end = time_of(&summary, check).unwrap_or(end);
         why = format!("{}\n{}", alarm.said, alarm.evidence.join("\n"));
     }

@@ -58,6 +58,12 @@ impl Written {
         if let Self::Step(parts) = self { Some(parts) } else { None }
     }
 
+    /// What the events of a run call it, if it has this number.
+    pub(super) fn name(&self, number: usize) -> String {
+        let own = self.parts().and_then(|it| it.name.as_ref()?.as_str());
+        own.map_or_else(|| format!("step {number}"), Into::into)
+    }
+
     pub(super) fn action(&self) -> Option<&Value> {
         self.parts()?.rest.get("do")
     }

@@ -1,6 +1,6 @@
 //! Finds and reads the files of finds.
 
-use crate::draft::Draft;
+use crate::editable_scenario::EditableScenario;
 use raftq_common::Error;
 use raftq_common::text::shown;
 use raftq_core::rules::Source;
@@ -19,7 +19,7 @@ const DEPTH: u8 = 3;
 pub(crate) struct FindFile {
     pub(crate) path: PathBuf,
     pub(crate) find: Find,
-    pub(crate) scenario: Draft,
+    pub(crate) scenario: EditableScenario,
 }
 
 impl FindFile {
@@ -47,7 +47,7 @@ impl FindFile {
         if tree["steps"].is_array() && tree["optional_steps"].is_null() {
             tree["optional_steps"] = false.into();
         }
-        Ok(Some(Self { path: path.into(), find, scenario: Draft::read(&tree)? }))
+        Ok(Some(Self { path: path.into(), find, scenario: EditableScenario::read(&tree)? }))
     }
 
     pub(crate) fn name(&self) -> String {

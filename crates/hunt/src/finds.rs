@@ -1,17 +1,20 @@
-//! The violations of a hunt: which move is to blame, which of them are the same bug, and which are
-//! known.
+//! The violations of a hunt: which of them are the same bug, and which are known.
 
-use super::draft::Draft;
+use super::blame::{self, faults_of};
+use super::editable_scenario::EditableScenario;
 use super::fault::Fault;
 use super::find_file;
-use super::runs::{FIND_NOTE, violated};
+use super::moves::message_of;
+use super::runs::violated;
+use super::situations::Observations;
 use super::space::Plan;
-use super::symptom::{Symptom, evidence_of, is_within};
+use super::symptom::{Symptom, evidence_of, is_about_time, is_within};
 use raftq_common::Error;
 use raftq_experiment::notes::IN_MEMORY;
 use raftq_harness::{input, text};
 use raftq_report::cause::time_of;
 use raftq_report::headline;
+use raftq_results::stored_run::StoredRun;
 use raftq_results::verdict_stored::Summary;
 use raftq_scenario::Replacements;
 use serde::{Deserialize, Serialize};
@@ -24,20 +27,6 @@ const FILE_MAX: u64 = 1 << 20;
 
 /// Of violations of the same bug, this many keep the directory of their run in any case.
 pub(super) const DIRECTORIES_MAX: usize = 5;
-
-/// Faults with bugs of their own. The first of a family is its name. If an episode has several
-/// families, the first is blamed.
-const FAMILIES: [&[Fault]; 9] = [
-    &[Fault::FirstStart],
-    &[Fault::FailedSync],
-    &[Fault::PowerFailure],
-    &[Fault::Replace, Fault::Learner],
-    &[Fault::Upgrade],
-    &[Fault::Kill, Fault::Crash, Fault::Stop],
-    &[Fault::Clock],
-    &[Fault::Transfer],
-    &[Fault::Late],
-];
 
 /// The one find of nodes that lose everything in a restart, whichever invariant shows that first.
 const NOTHING_STORED: &str = "nothing_stored";
@@ -80,17 +69,14 @@ pub(super) struct ViolatingRun {
     pub(super) doubt: String,
 }
 
-/// The family of a fault.
-pub(super) fn faults_of(family: &str) -> &'static [Fault] {
-    FAMILIES
-        .into_iter()
-        .find(|faults| Fault::named(family).is_some_and(|it| faults.contains(&it)))
-        .unwrap_or_default()
-}
-
 impl ViolatingRun {
-    /// The violation of a run, if it has one. Its episodes have begun at these times.
-    pub(super) fn of(summary: &Summary, plan: &Plan, begun: &[u64], number: u64) -> Option<Self> {
+    /// The violation of a run, if it has one.
+    pub(super) fn of(
+        (run, summary): (StoredRun<'_>, &Summary),
+        plan: &Plan,
+        shown: &Observations,
+        number: u64,
+    ) -> Option<Self> {
         let first = violated(summary).next()?;
         let checks: BTreeSet<&str> = violated(summary).map(|it| it.check.as_str()).collect();
         let alarm = summary.network.wire.iter().flat_map(|wire| &wire.alarms).next();
@@ -98,17 +84,20 @@ impl ViolatingRun {
         let (end, check) = earliest.min().unwrap_or((u64::MAX, &first.check));
         let evidence = evidence_of(summary, check);
         let made = evidence.and_then(|it| it.lines.iter().map(|line| line.begin).min());
-        let blamed = blamed_episode(plan, begun, summary.faults_ns, (made.unwrap_or(end), end));
-        let blamed = blamed.unwrap_or(usize::MAX);
-        let has_lost_power =
-            plan.faults.get(blamed).is_some_and(|it| it.contains(&Fault::PowerFailure));
-        let symptoms = Symptom::all(summary);
+        let scenario = EditableScenario::read(&plan.scenario).unwrap_or_default();
+        let all = blame::begun_faults((&scenario.steps, &plan.faults), run.facts(), end);
+        let blamed =
+            blame::episode(&all, &shown.begun, summary.faults_ns, (made.unwrap_or(end), end));
+        let faults = blamed.and_then(|it| all.get(it)).cloned().unwrap_or_default();
         // The user's own scenario and the survey have no moves.
-        let after = if plan.moves.is_empty() && blamed != usize::MAX {
-            Draft::read(&plan.scenario).map(|it| family_in(&it)).unwrap_or_default()
+        let after = if plan.moves.is_empty() && blamed.is_some() {
+            blame::family(&blame::of_scenario(&scenario))
         } else {
-            family(plan, blamed).map(|i| FAMILIES[i][0].to_string()).unwrap_or_default()
+            blame::family(&faults)
         };
+        let mut moves = blamed.and_then(|it| plan.moves.get(it)).cloned().unwrap_or_default();
+        moves.retain(|name| message_of(name).is_none_or(|kind| shown.kinds.contains(&kind)));
+        let symptoms = Symptom::all(summary);
         let brief = |it: Symptom| (it.name, it.detail.lines().next().unwrap_or_default().into());
         let word = first.check.replace(|c: char| !c.is_ascii_alphanumeric(), "-");
         Some(Self {
@@ -119,11 +108,11 @@ impl ViolatingRun {
             forgets: forgets(summary, &after),
             doubt: String::new(),
             seconds: 0.0,
-            moves: plan.moves.get(blamed).cloned().unwrap_or_default(),
+            moves,
             cause: alarm.map(|alarm| alarm.invariant.word().to_owned()).unwrap_or_default(),
             anomaly: evidence.map(|it| it.anomaly.clone()).unwrap_or_default(),
             after,
-            is_strict: has_lost_power.then(|| plan.has_strict_disk()),
+            is_strict: faults.contains(&Fault::PowerFailure).then(|| plan.has_strict_disk()),
             panics: summary.panics.iter().map(ToString::to_string).collect(),
         })
     }
@@ -173,31 +162,10 @@ impl ViolatingRun {
     }
 }
 
-/// The index of the worst family of faults in an episode.
-fn family(plan: &Plan, episode: usize) -> Option<usize> {
-    let has = |fault: &Fault| plan.faults.get(episode).is_some_and(|it| it.contains(fault));
-    FAMILIES.iter().position(|faults| faults.iter().any(has))
-}
-
-/// The episode with the worst fault from the first operation of the evidence until the violation.
-/// `None` if that came before all faults, which lasted `from` one time `to` another.
-fn blamed_episode(
-    plan: &Plan,
-    begun: &[u64],
-    (from, to): (u64, u64),
-    (made, seen): (u64, u64),
-) -> Option<usize> {
-    let episode_at = |at: u64| begun.partition_point(|began| *began <= at).saturating_sub(1);
-    // A write that only the final reads miss was most likely lost soon after it was made.
-    let last = if seen == to && made > from { episode_at(made) + 1 } else { usize::MAX };
-    let episodes = episode_at(made)..=episode_at(seen).min(last);
-    episodes.min_by_key(|it| family(plan, *it).unwrap_or(usize::MAX)).filter(|_| seen > from)
-}
-
 /// Whether faults of this family restart nodes that have written no file.
 fn forgets(summary: &Summary, family: &str) -> bool {
     let is_in_memory = summary.notes.iter().any(|it| it == IN_MEMORY)
-        || symptom_in_notes(summary) == Some(NOTHING_STORED);
+        || summary.kept_for() == Some(NOTHING_STORED);
     is_in_memory && restarts(family)
 }
 
@@ -213,31 +181,10 @@ fn name(what: &str, after: &str) -> String {
     }
 }
 
-/// The name of the worst family of faults in a scenario; empty if it has none.
-fn family_in(scenario: &Draft) -> String {
-    let text: String = scenario.actions().map(ToString::to_string).collect();
-    let fault = |word: &str| match word {
-        "power_failure" if scenario.cluster.sync_after_start.is_none() => Some(Fault::FirstStart),
-        "remove" | "add" | "promote" => Some(Fault::Replace),
-        "restart" => Some(Fault::Kill),
-        "fail" => Some(Fault::FailedSync),
-        _ => Fault::named(word),
-    };
-    let words = text.split(|c: char| !c.is_alphabetic() && c != '_');
-    let faults: Vec<Fault> = words.filter_map(fault).collect();
-    let family = FAMILIES.iter().find(|all| all.iter().any(|it| faults.contains(it)));
-    family.map(|all| all[0].to_string()).unwrap_or_default()
-}
-
 /// The name of the find whose scenario has only the faults that it needs.
-pub(super) fn name_of(symptom: &Symptom, scenario: &Draft, summary: &Summary) -> String {
-    let after = family_in(scenario);
+pub(super) fn name_of(symptom: &Symptom, scenario: &EditableScenario, summary: &Summary) -> String {
+    let after = blame::family(&blame::of_scenario(scenario));
     name(if forgets(summary, &after) { NOTHING_STORED } else { &symptom.name }, &after)
-}
-
-/// What a kept run was kept for.
-pub(super) fn symptom_in_notes(summary: &Summary) -> Option<&str> {
-    summary.notes.iter().find_map(|it| it.strip_prefix(FIND_NOTE)?.split(' ').next())
 }
 
 /// The violations by their bugs. What also occurs without a family of faults, or after more than
@@ -262,7 +209,11 @@ pub(super) fn further_symptoms(shown: &ViolatingRun, all: &[&ViolatingRun]) -> V
     let mut names = BTreeSet::from([shown.symptom()]);
     let all = all.iter().flat_map(|run| run.symptoms.iter().map(|it| (&run.name, it)));
     let new = all.filter(|(_, it)| names.insert(&it.0));
-    new.map(|(run, (name, detail))| format!("{name} in {run}: {}", headline(detail))).collect()
+    let line = |(run, (name, detail)): (&String, &(String, String))| {
+        let doubt = if is_about_time(name) { " (a suspicion)" } else { "" };
+        format!("{name}{doubt} in {run}: {}", headline(detail))
+    };
+    new.map(line).collect()
 }
 
 /// The finds that the user knows, by their names.
@@ -366,17 +317,6 @@ mod tests {
         assert!(!with("G1a", "kill often").is_evidence_beside(&earlier));
         assert!(with("G2", "kill often").is_evidence_beside(&earlier));
         assert!(with("G1a", "end all nodes").is_evidence_beside(&earlier));
-    }
-
-    #[test]
-    fn the_episode_of_the_evidence_is_blamed_and_not_the_last_one() {
-        let faults = [Fault::Cut, Fault::Kill, Fault::Cut, Fault::PowerFailure];
-        let plan = Plan { faults: faults.map(|it| [it].into()).into(), ..Plan::default() };
-        let blamed = |made, seen| blamed_episode(&plan, &[10, 20, 30, 40], (10, 50), (made, seen));
-        assert_eq!(blamed(12, 15), Some(0));
-        assert_eq!(blamed(15, 35), Some(1), "the worst fault between the two");
-        assert_eq!(blamed(15, 50), Some(1), "only the final reads have missed it");
-        assert_eq!(blamed(3, 5), None);
     }
 
     #[test]

@@ -5,9 +5,11 @@
 //!
 //! ```text
 //! campaign.rs         makes one run after the other, and keeps the violations
-//! campaign/           confirms and retests them;  sources.rs  whether the program has changed
+//! campaign/           confirms and retests them
+//! program_files.rs    whether the program has changed
 //! state.rs            what it has done and learnt;  page.rs  the same as a page
 //! symptom.rs          what a run has violated
+//! blame.rs            which fault has led to that
 //! finds.rs            which violations are one bug, and which are known
 //! jobs.rs             how many runs fit on the host
 //! attempts.rs         gives more time to moves that miss their situation
@@ -19,7 +21,7 @@
 //! script.rs           writes their steps;  step.rs  one of them;  fault.rs  the kinds of faults
 //! situations.rs       what a run has shown
 //! shrink.rs           tries smaller scenarios (reductions.rs, episodes.rs: which ones)
-//! draft.rs            a scenario that is being changed;  race.rs  runs several of them
+//! editable_scenario.rs  a scenario that is being changed;  candidates.rs  runs several of them
 //! trigger.rs          what has happened in the rounds that failed
 //! retest/             whether a find is fixed;  find_file.rs  reads one
 //! violation_rate.rs   whether one of them is as good as the last
@@ -32,9 +34,11 @@
 #![cfg_attr(not(test), warn(clippy::cast_possible_truncation))]
 
 mod attempts;
+mod blame;
 pub mod campaign;
+mod candidates;
 mod diagram;
-mod draft;
+mod editable_scenario;
 mod episodes;
 mod fault;
 mod find_file;
@@ -44,14 +48,13 @@ mod loads;
 pub mod move_choice;
 mod moves;
 mod page;
-mod race;
+mod program_files;
 mod reductions;
 pub mod retest;
 mod runs;
 mod script;
 pub mod shrink;
 mod situations;
-mod sources;
 mod space;
 mod state;
 mod step;

@@ -1,15 +1,18 @@
 //! The scenarios that are one step smaller than another, those that save most first.
 
-use super::draft::{Count, Draft, Load, Time, Timed};
+use super::editable_scenario::{Count, EditableScenario, Load, Time, Timed};
 use super::episodes::{self, Written, outline};
 use super::{survivable, yaml};
 use raftq_core::rules::Table;
 use serde::Serialize;
 use serde_json::{Value, json};
 
+/// Fewer steps are not left out together: mostly one of them is needed.
+const GROUP_MIN: usize = 5;
+
 /// Each with a description that stays the same while other parts change. All are valid, and none
 /// makes a correct system violate `check`.
-pub(super) fn all(scenario: &Draft, check: &str) -> Vec<(String, Draft)> {
+pub(super) fn all(scenario: &EditableScenario, check: &str) -> Vec<(String, EditableScenario)> {
     let Some(table) = table_of(scenario) else { return Vec::new() };
     let mut all = Reductions { scenario, table, check, found: Vec::new() };
     all.fewer_episodes();
@@ -53,7 +56,7 @@ pub(super) fn all(scenario: &Draft, check: &str) -> Vec<(String, Draft)> {
 }
 
 /// The rules of a scenario, if it is valid and fits its adapter.
-fn table_of(scenario: &Draft) -> Option<Table> {
+fn table_of(scenario: &EditableScenario) -> Option<Table> {
     let scenario = yaml::load(&scenario.json()).ok()?;
     if scenario.loads.is_empty() || scenario.adapter.contains('/') {
         scenario.check_adapter(&scenario.load_adapter().ok()?).ok()?;
@@ -62,19 +65,24 @@ fn table_of(scenario: &Draft) -> Option<Table> {
 }
 
 struct Reductions<'s> {
-    scenario: &'s Draft,
+    scenario: &'s EditableScenario,
     table: Table,
     check: &'s str,
-    found: Vec<(String, Draft)>,
+    found: Vec<(String, EditableScenario)>,
 }
 
 impl Reductions<'_> {
-    fn add(&mut self, what: String, change: impl FnOnce(&mut Draft)) {
+    fn add(&mut self, what: String, change: impl FnOnce(&mut EditableScenario)) {
         self.step(what, false, change);
     }
 
     /// With `moves_times`, the change may bring rules closer to each other, or make them longer.
-    fn step(&mut self, what: String, moves_times: bool, change: impl FnOnce(&mut Draft)) {
+    fn step(
+        &mut self,
+        what: String,
+        moves_times: bool,
+        change: impl FnOnce(&mut EditableScenario),
+    ) {
         let mut changed = self.scenario.clone();
         change(&mut changed);
         if changed == *self.scenario {
@@ -96,7 +104,7 @@ impl Reductions<'_> {
         &mut self,
         all: &[T],
         name: fn(&T) -> Option<&String>,
-        set: fn(&mut Draft, Vec<T>),
+        set: fn(&mut EditableScenario, Vec<T>),
     ) {
         let halve = |size: &usize| (*size > 1).then(|| size.div_ceil(2));
         // Two loads may have the same workload.
@@ -123,7 +131,10 @@ impl Reductions<'_> {
     fn fewer_steps(&mut self) {
         let all = &self.scenario.steps;
         let halve = |size: &usize| (*size > 1).then(|| size / 2);
-        for size in std::iter::successors(Some((all.len() / 2).max(1)), halve) {
+        let sizes = std::iter::successors(Some((all.len() / 2).max(1)), halve);
+        for size in
+            sizes.filter(|size| *size == 1 || *size >= GROUP_MIN || std::env::var("CHUNKS").is_ok())
+        {
             for first in (0..all.len()).step_by(size).rev() {
                 let gone = first..all.len().min(first + size);
                 let rest = episodes::without(all, &gone);
@@ -160,7 +171,7 @@ impl Reductions<'_> {
 
     /// Removes the time before the first rule, and after the last.
     fn earlier(&mut self) {
-        let Draft { rules, phases, .. } = self.scenario;
+        let EditableScenario { rules, phases, .. } = self.scenario;
         let starts = rules.iter().chain(phases).filter_map(|it| it.at.as_ref()?.ms());
         let first = starts.min().unwrap_or(0);
         let some_stay = rules.iter().any(|it| it.at.is_none() && it.phase.is_none());
@@ -185,7 +196,7 @@ impl Reductions<'_> {
         &mut self,
         key: &str,
         default: u64,
-        time: fn(&mut Draft) -> &mut Option<Time>,
+        time: fn(&mut EditableScenario) -> &mut Option<Time>,
     ) {
         let now = time(&mut self.scenario.clone()).as_ref().and_then(Time::ms).unwrap_or(default);
         for less in [500, now / 2000 * 1000].into_iter().filter(|less| (500..now).contains(less)) {
@@ -251,9 +262,9 @@ mod tests {
             ],
             "lasts": "60s",
         });
-        let mut scenario = Draft::read(&scenario).expect("a scenario");
+        let mut scenario = EditableScenario::read(&scenario).expect("a scenario");
         let is_long = |it: &Timed| it.lasts.as_ref().and_then(Time::ms) > Some(2500);
-        let violates = |it: &Draft| {
+        let violates = |it: &EditableScenario| {
             it.rules.iter().any(|rule| rule.action == Some("drop".into()) && is_long(rule))
                 && it.load.iter().any(|load| load.clients.as_ref().and_then(Count::get) > Some(1))
         };
@@ -281,7 +292,7 @@ settle: 500ms
             "load": [{ "workload": "set" }],
             "rules": rules,
         });
-        let scenario = Draft::read(&scenario).expect("a scenario");
+        let scenario = EditableScenario::read(&scenario).expect("a scenario");
         let steps: Vec<_> = all(&scenario, check).into_iter().map(|(what, _)| what).collect();
         assert!(!steps.is_empty(), "{rules} is valid");
         steps

@@ -50,9 +50,6 @@ const ENDLESS: Duration = Duration::from_secs(10);
 /// The copy of a scenario that `raftq run` has refused.
 const REFUSED: &str = "refused.yaml";
 
-/// What precedes the name of a find in the notes of its run.
-pub(super) const FIND_NOTE: &str = "this run shows the find: ";
-
 /// Writes a file whole, or not at all.
 pub(super) fn write(path: &Path, text: &str) -> Result<(), Error> {
     let part = path.with_extension("part");
@@ -369,7 +366,8 @@ impl Ended {
     /// As [`Self::keep`], with the name of its find in its summary and its report.
     pub(super) fn keep_find(&self, to: &Path, name: &str) -> Result<(), Error> {
         let mut summary = StoredRun::at(&self.run()).summary().map_err(Error::new)?;
-        summary.notes.insert(0, format!("{FIND_NOTE}{name}"));
+        summary.notes.insert(0, format!("this run shows the find: {name}"));
+        summary.find = Some(name.into());
         write(&self.run().join(SUMMARY), &summary.json())?;
         self.keep(to)
     }

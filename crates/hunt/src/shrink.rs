@@ -1,7 +1,7 @@
 //! `raftq shrink`: makes the scenario of a run smaller, as long as its violation still occurs.
 
-use super::draft::Draft;
-use super::race::{Race, Series};
+use super::candidates::{Candidate, CandidateRuns, Until};
+use super::editable_scenario::EditableScenario;
 use super::runs::{Runs, write};
 use super::symptom::Symptom;
 use super::violation_rate::{Trials, rounds_for, trials_for_fix};
@@ -24,6 +24,9 @@ use std::time::Duration;
 
 /// How many episodes a run has while the guilty one is looked for.
 const SEARCHED: u64 = 6;
+
+/// So many reductions for each job are tried alone, before the good ones are combined.
+const BATCH: usize = 3;
 
 /// The share of the time after which no smaller scenario is tried, so that the result is measured.
 const REDUCING: f64 = 0.7;
@@ -54,16 +57,17 @@ pub struct Shrink {
 /// The runs of one `shrink`.
 struct Search<'s> {
     shrink: &'s Shrink,
-    race: Race<'s>,
+    runs: CandidateRuns<'s>,
     symptom: Symptom,
     began: Duration,
+    undone: HashSet<Attempt>,
 }
 
 impl Shrink {
     /// Shrinks, and prints the result. Returns the exit code.
     pub fn run(&self, status: &mut Status) -> Result<u8, Error> {
         let (whole, symptom) = self.read()?;
-        let race = Race {
+        let runs = CandidateRuns {
             runs: Runs::new(&self.out, self.run_timeout)?,
             status,
             wanted: symptom.name.clone(),
@@ -72,7 +76,8 @@ impl Shrink {
             failure: None,
             started: 0,
         };
-        let mut search = Search { shrink: self, race, symptom, began: now() };
+        let mut search =
+            Search { shrink: self, runs, symptom, began: now(), undone: HashSet::new() };
         let first = search.first(&whole)?;
         let before = first.trials;
         let (mut kept, is_smallest) = search.reduce(first)?;
@@ -93,17 +98,17 @@ impl Shrink {
     /// Writes the find and its evidence. It gets a rate only if that `is_fair`.
     fn write_result(
         &self,
-        best: &Series,
+        best: &Candidate,
         symptom: &Symptom,
         before: Trials,
         is_fair: bool,
     ) -> Result<(), Error> {
         let (run, evidence) =
             (self.out.join("run"), best.evidence.as_ref().expect("it has failed"));
-        let summary = evidence.result.as_ref().map_err(Clone::clone)?;
         let original = StoredRun::at(&self.run).summary().map_err(Error::input)?;
         let name = finds::name_of(symptom, &best.scenario, &original);
         evidence.keep_find(&run, &name)?;
+        let summary = &StoredRun::at(&run).summary().map_err(Error::new)?;
         let find = Find {
             name: Some(name),
             violates: vec![symptom.name.clone()],
@@ -134,13 +139,17 @@ impl Shrink {
     }
 
     /// The scenario of the run, and its violation.
-    fn read(&self) -> Result<(Draft, Symptom), Error> {
+    fn read(&self) -> Result<(EditableScenario, Symptom), Error> {
+        if self.run.join(finds::FILE).exists() {
+            let why = format!("{} is a hunt, not one of its runs", self.run.display());
+            return Err(Error::input_with_hint(why, format!("its {} names them", finds::FILE)));
+        }
         let run = StoredRun::at(&self.run);
         let replace = run.recipe().and_then(|recipe| run.replacements(&recipe));
         let (scenario, _) = Scenario::load(&run.path(SCENARIO), &replace.map_err(Error::input)?)?;
         let summary = run.summary().map_err(Error::input)?;
         let all = Symptom::all(&summary);
-        let is_meant = |one: &&Symptom| match (&self.check, finds::symptom_in_notes(&summary)) {
+        let is_meant = |one: &&Symptom| match (&self.check, summary.kept_for()) {
             (Some(check), _) => one.is(check),
             (None, Some(name)) if all.iter().any(|it| it.is(name)) => one.is(name),
             (None, _) => true,
@@ -160,15 +169,15 @@ impl Shrink {
                 self.out.display()
             )));
         }
-        let mut draft = Draft::read(&scenario.tree())?;
-        (draft.about, draft.cluster.adapter) = (None, in_full(&scenario.adapter));
+        let mut whole = EditableScenario::read(&scenario.tree())?;
+        (whole.about, whole.cluster.adapter) = (None, in_full(&scenario.adapter));
         if self.run.join("..").join(survey::RUN).is_dir() {
-            draft.refer_to(&self.run.join("..").join(survey::FILE));
+            whole.refer_to(&self.run.join("..").join(survey::FILE));
         }
         if symptom.check != CheckName::Progress.word() {
-            episodes::expect_nothing(&mut draft.steps);
+            episodes::expect_nothing(&mut whole.steps);
         }
-        Ok((draft, symptom.clone()))
+        Ok((whole, symptom.clone()))
     }
 }
 
@@ -179,7 +188,7 @@ impl Search<'_> {
     }
 
     /// The scenario to begin with: the last episodes of the run that are enough, or else all of it.
-    fn first(&mut self, whole: &Draft) -> Result<Series, Error> {
+    fn first(&mut self, whole: &EditableScenario) -> Result<Candidate, Error> {
         let all = whole.episodes().len();
         let begun = episodes::begun(&self.shrink.run, self.symptom.at).clamp(1, all.max(1));
         let counts = std::iter::successors(Some(1), |count| Some(count * 2));
@@ -192,16 +201,16 @@ impl Search<'_> {
         let (mut runs, end) = (0, self.deadline(1.0));
         for (what, part) in parts.chain([("the whole scenario".into(), whole.clone())]) {
             let name = &self.symptom.name;
-            self.race.status.say(&format!("measuring how often `{name}` is violated by {what}"));
+            self.runs.status.say(&format!("measuring how often `{name}` is violated by {what}"));
             // An estimate needs no more than three violations.
             let decide = |it: &Trials| (it.violated >= 3 || end.passed()).then_some(true);
-            let mut series = [Series::new(part)];
-            self.race.run(&mut series, (runs > 0).then_some(end), decide)?;
-            let [series] = series;
-            if series.trials.violated > 0 {
-                return Ok(series);
+            let mut candidate = [Candidate::new(part)];
+            self.runs.run(&mut candidate, Until::OneIsGood, (runs > 0).then_some(end), decide)?;
+            let [candidate] = candidate;
+            if candidate.trials.violated > 0 {
+                return Ok(candidate);
             }
-            runs += series.trials.runs;
+            runs += candidate.trials.runs;
             if interrupted() {
                 return Err(Error::interruption("interrupted before the violation occurred again"));
             }
@@ -211,65 +220,121 @@ impl Search<'_> {
         }
         let more = if end.passed() { "--for" } else { "--runs" };
         let why = format!("the violation did not occur again in {runs} runs; try more with {more}");
-        Err(self.race.failure.take().unwrap_or(Error { code: UNDECIDED, ..Error::new(why) }))
+        Err(self.runs.failure.take().unwrap_or(Error { code: UNDECIDED, ..Error::new(why) }))
     }
 
     /// Tries smaller scenarios. Returns all that were kept, and whether none is left to try.
-    fn reduce(&mut self, first: Series) -> Result<(Vec<Series>, bool), Error> {
+    fn reduce(&mut self, first: Candidate) -> Result<(Vec<Candidate>, bool), Error> {
         // All that was kept counts for the rate, so one lucky or unlucky test changes little.
         let (mut pooled, mut best) = (first.trials, first.scenario.clone());
         let Trials { runs, violated, .. } = pooled;
-        self.race.status.say(&format!("{violated} of {runs}. Ctrl-C keeps the smallest so far"));
-        let (mut undone, mut kept, deadline) =
-            (HashSet::new(), vec![first], self.deadline(REDUCING));
-        while !deadline.passed() && !interrupted() {
+        self.runs.status.say(&format!("{violated} of {runs}. Ctrl-C keeps the smallest so far"));
+        let mut kept = vec![first];
+        while !self.deadline(REDUCING).passed() && !interrupted() {
             write(&self.shrink.out.join(SCENARIO), &best.file(None))?;
-            let (rate, most) = (pooled.rate(), self.shrink.runs);
-            let series = |(attempt, next): (Attempt, Draft)| {
-                (attempt, Series::new(next.with_rounds(rounds_for(rate))))
-            };
-            let (attempts, mut all): (Vec<_>, Vec<_>) =
-                untried(&best, &self.symptom, &undone).into_iter().map(series).unzip();
-            if all.is_empty() {
+            let rate = pooled.rate();
+            let mut batch = self.untried(&best, rate);
+            if batch.is_empty() {
                 return Ok((kept, true));
             }
-            let decide =
-                |it: &Trials| it.decide(rate).or((it.runs == most).then(|| it.is_kept(rate)));
-            self.race.run(&mut all, Some(deadline), decide)?;
-            let before = kept.len();
-            for (attempt, series) in attempts.into_iter().zip(all) {
-                // A second good one is tried again, together with the first.
-                let result = series.is_good.filter(|is_good| !is_good || kept.len() == before);
-                let Some(is_kept) = result else { continue };
-                let Trials { runs, violated, rounds } = series.trials;
-                let word = if is_kept { "kept" } else { "undone" };
-                self.race.status.say(&format!("{word:6}  {violated} of {runs}  {}", attempt.0));
-                if is_kept {
-                    (pooled.violated, pooled.rounds) =
-                        (pooled.violated + violated, pooled.rounds + rounds);
-                    best.clone_from(&series.scenario);
-                    kept.push(series);
-                } else {
-                    undone.insert(attempt);
-                }
+            batch.truncate(BATCH * self.runs.jobs);
+            let passed = self.try_each(batch, rate)?;
+            if let Some(smaller) = self.try_together(passed, rate)? {
+                pooled.violated += smaller.trials.violated;
+                pooled.rounds += smaller.trials.rounds;
+                best.clone_from(&smaller.scenario);
+                kept.push(smaller);
             }
         }
         Ok((kept, false))
     }
 
+    /// Returns the reductions after which the violation occurs at all.
+    fn try_each(&mut self, batch: Vec<Reduced>, rate: f64) -> Result<Vec<Reduced>, Error> {
+        let (attempts, mut all): (Vec<_>, Vec<_>) = batch.into_iter().unzip();
+        let most = self.shrink.runs;
+        let decide = |it: &Trials| (it.violated > 0).then_some(true).or(it.verdict(rate, most));
+        self.runs.run(&mut all, Until::AllAreJudged, Some(self.deadline(REDUCING)), decide)?;
+        let mut passed = Vec::new();
+        for (attempt, mut candidate) in attempts.into_iter().zip(all) {
+            match candidate.is_good {
+                Some(true) => {
+                    candidate.is_good = candidate.trials.verdict(rate, most);
+                    passed.push((attempt, candidate));
+                }
+                Some(false) => self.undo(attempt, candidate.trials),
+                None => {}
+            }
+        }
+        Ok(passed)
+    }
+
+    /// Makes as many of these reductions at once as keep the rate.
+    fn try_together(&mut self, all: Vec<Reduced>, rate: f64) -> Result<Option<Candidate>, Error> {
+        let mut all = all.into_iter();
+        // Each has the reductions of those behind it, too.
+        let mut combined = Vec::from_iter(all.next());
+        for (wanted, _) in all {
+            let mut next = self.untried(&combined[0].1.scenario, rate).into_iter();
+            combined.splice(..0, next.find(|(it, _)| it.is_still(&wanted)));
+        }
+        let (attempts, mut all): (Vec<_>, Vec<_>) = combined.into_iter().unzip();
+        let (most, deadline) = (self.shrink.runs, self.deadline(REDUCING));
+        self.runs.run(&mut all, Until::OneIsGood, Some(deadline), |it| it.verdict(rate, most))?;
+        let best = all.iter().position(|it| it.is_good == Some(true)).unwrap_or(all.len());
+        for attempt in attempts[best..].iter().rev() {
+            self.say("kept", all[best].trials, attempt);
+        }
+        if let Some(next) = best.checked_sub(1).filter(|it| all[*it].is_good == Some(false)) {
+            self.undo(attempts[next].clone(), all[next].trials);
+        }
+        Ok(all.into_iter().nth(best))
+    }
+
+    fn undo(&mut self, attempt: Attempt, trials: Trials) {
+        self.say("undone", trials, &attempt);
+        self.undone.insert(attempt);
+    }
+
+    fn say(&mut self, word: &str, Trials { runs, violated, .. }: Trials, attempt: &Attempt) {
+        self.runs.status.say(&format!("{word:6}  {violated} of {runs}  {}", attempt.what));
+    }
+
+    /// The smaller scenarios whose reductions were not undone before.
+    fn untried(&self, best: &EditableScenario, rate: f64) -> Vec<Reduced> {
+        let (mut all, mut texts) = (reductions::all(best, &self.symptom.check), HashSet::new());
+        // A cluster that is slow without a fault may only have a busy host.
+        let needs_fault = self.symptom.is_about_time() && best.actions().next().is_some();
+        all.retain(|(_, it)| {
+            texts.insert(it.file(None)) && (!needs_fault || it.actions().next().is_some())
+        });
+        let (names, scenarios): (Vec<_>, Vec<_>) = all.into_iter().unzip();
+        let attempts = names.iter().enumerate().map(|(i, what)| {
+            let alike = |some: &[String]| some.iter().filter(|it| *it == what).count();
+            Attempt {
+                what: what.clone(),
+                before: alike(&names[..i]),
+                after: alike(&names[i + 1..]),
+            }
+        });
+        let all = scenarios.into_iter().map(|it| Candidate::new(it.with_rounds(rounds_for(rate))));
+        attempts.zip(all).filter(|(it, _)| !self.undone.contains(it)).collect()
+    }
+
     /// Measures the last scenario in new runs. If its rate has fallen, it gets more rounds, and if
     /// that is not enough, earlier ones are measured. `None` if the time was too short for that.
-    fn confirm(&mut self, kept: &[Series]) -> Result<Option<Series>, Error> {
-        let mut kept: Vec<Draft> = kept.iter().map(|it| it.scenario.clone().finished()).collect();
-        let (mut best, mut has_more_rounds) = (None::<Series>, false);
+    fn confirm(&mut self, kept: &[Candidate]) -> Result<Option<Candidate>, Error> {
+        let mut kept: Vec<EditableScenario> =
+            kept.iter().map(|it| it.scenario.clone().finished()).collect();
+        let (mut best, mut has_more_rounds) = (None::<Candidate>, false);
         while let Some(scenario) = kept.last().cloned() {
-            let mut series = [Series::new(scenario.clone())];
-            self.race.run(&mut series, Some(self.deadline(1.0)), |_| None)?;
-            let [series] = series;
-            let (trials, is_whole) = (series.trials, series.trials.runs == self.shrink.runs);
+            let mut candidate = [Candidate::new(scenario.clone())];
+            self.runs.run(&mut candidate, Until::OneIsGood, Some(self.deadline(1.0)), |_| None)?;
+            let [candidate] = candidate;
+            let (trials, is_whole) = (candidate.trials, candidate.trials.runs == self.shrink.runs);
             let is_best = best.as_ref().is_none_or(|it| trials.violated > it.trials.violated);
             if is_best && (is_whole || trials.violated > 0) {
-                best = Some(series);
+                best = Some(candidate);
             }
             if trials.is_reliable() || !is_whole {
                 break;
@@ -285,28 +350,26 @@ impl Search<'_> {
             let next = if has_more_rounds { "trying more rounds" } else { "going back" };
             if !kept.is_empty() {
                 let Trials { runs, violated, .. } = trials;
-                self.race.status.say(&format!("only {violated} of {runs} new runs; {next}"));
+                self.runs.status.say(&format!("only {violated} of {runs} new runs; {next}"));
             }
         }
         Ok(best)
     }
 }
 
-/// The description of a reduction, and which of how many with that description it is.
-type Attempt = (String, usize, usize);
-
-/// The smaller scenarios whose reductions were not `undone` before.
-fn untried(best: &Draft, symptom: &Symptom, undone: &HashSet<Attempt>) -> Vec<(Attempt, Draft)> {
-    let (mut all, mut texts) = (reductions::all(best, &symptom.check), HashSet::new());
-    // A cluster that is slow without a fault may only have a busy host.
-    let needs_fault = symptom.is_about_time() && best.actions().next().is_some();
-    all.retain(|(_, it)| {
-        texts.insert(it.file(None)) && (!needs_fault || it.actions().next().is_some())
-    });
-    let attempt = |(i, (what, scenario)): (usize, &(String, Draft))| {
-        let alike = |some: &[(String, Draft)]| some.iter().filter(|it| it.0 == *what).count();
-        let attempt = (what.clone(), alike(&all[..i]), alike(&all));
-        (!undone.contains(&attempt)).then(|| (attempt, scenario.clone()))
-    };
-    all.iter().enumerate().filter_map(attempt).collect()
+/// A reduction, and how many with the same description are listed before and after it.
+#[derive(Clone, PartialEq, Eq, Hash)]
+struct Attempt {
+    what: String,
+    before: usize,
+    after: usize,
 }
+
+impl Attempt {
+    /// Whether it is that one, now that reductions before it were made.
+    fn is_still(&self, other: &Self) -> bool {
+        (&self.what, self.after) == (&other.what, other.after)
+    }
+}
+
+type Reduced = (Attempt, Candidate);

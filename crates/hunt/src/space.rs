@@ -493,6 +493,20 @@ mod tests {
     }
 
     #[test]
+    fn shrink_reads_the_faults_from_an_episode_that_the_hunt_has_planned() {
+        use crate::{blame, editable_scenario::EditableScenario};
+        let (space, reach) = (embedded(), &Reachability::default());
+        for plan in (0..20).filter_map(|run| nth(&space, run, &[], reach)) {
+            let mut scenario = EditableScenario::read(&plan.scenario).expect("a scenario");
+            for (i, planned) in plan.faults.iter().enumerate() {
+                let read = blame::of_scenario(&scenario.only(i..i + 1));
+                assert_eq!(blame::family(&read), blame::family(planned), "{:?}", plan.moves[i]);
+                scenario.cluster.sync_after_start = Some(true);
+            }
+        }
+    }
+
+    #[test]
     fn a_find_after_the_first_start_is_tried_on_ext4_and_then_left_out() {
         let (mut space, reach) = (embedded(), &Reachability::default());
         let first_start = |space: &Space, run| {

@@ -8,9 +8,9 @@ use super::finds::{self, Known, ViolatingRun};
 use super::loads::ELECTION_MS;
 use super::move_choice::Chosen;
 use super::moves;
+use super::program_files::ProgramFiles;
 use super::runs::write;
 use super::situations::{GOALS, Observations};
-use super::sources::Sources;
 use super::space::{Measured, Plan};
 use raftq_common::Error;
 use raftq_control::status::Status;
@@ -73,8 +73,8 @@ pub(super) struct State {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) fixed: Vec<ViolatingRun>,
     /// The files of the program.
-    #[serde(skip_serializing_if = "Sources::is_empty")]
-    pub(super) sources: Sources,
+    #[serde(skip_serializing_if = "ProgramFiles::is_empty")]
+    pub(super) sources: ProgramFiles,
     /// Runs that were planned and have no result yet. A hunt that goes on makes them first.
     pub(super) planned: Vec<Plan>,
     /// For each situation, when it was reached first, and in how many runs.

@@ -32,6 +32,10 @@ pub(super) fn is_within(name: &str, wanted: &str) -> bool {
     name.strip_prefix(&word(wanted)).is_some_and(|rest| rest.is_empty() || rest.starts_with(':'))
 }
 
+pub(super) fn is_about_time(check: &str) -> bool {
+    serde_json::from_value(check.into()).is_ok_and(CheckName::is_about_time)
+}
+
 impl Symptom {
     /// All of a run, the likeliest cause of the others first: messages show a bug before clients
     /// do, and a node that has exited explains why the cluster is stuck.
@@ -92,7 +96,7 @@ impl Symptom {
 
     /// Whether a busy host could have caused it.
     pub(super) fn is_about_time(&self) -> bool {
-        serde_json::from_value(self.check.as_str().into()).is_ok_and(CheckName::is_about_time)
+        is_about_time(&self.check)
     }
 }
 
@@ -104,10 +108,7 @@ pub(super) fn holds(summary: &Summary, wanted: &str) -> Option<bool> {
     let checks = summary.findings.iter().map(|it| (it.check.as_str(), it.verdict));
     let made = invariants.chain(checks).filter(|it| it.1 != CheckVerdict::NotMade);
     let all = made.filter(|it| word(it.0) == wanted).map(|it| it.1 == CheckVerdict::Holds);
-    // These are listed only if they are violated.
-    let is_silent = [CheckName::Processes, CheckName::Data].iter().any(|it| it.word() == wanted)
-        || (wanted == CheckName::Invariants.word() && summary.network.wire.is_none());
-    all.min().or(is_silent.then_some(true))
+    all.min().or(summary.also_checked.iter().any(|it| it.word() == wanted).then_some(true))
 }
 
 /// The operations that prove a violation of a history.

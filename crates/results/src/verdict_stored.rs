@@ -92,6 +92,12 @@ pub struct Summary {
     pub exit_code: u8,
     /// The result of each check.
     pub findings: Vec<Finding>,
+    /// Checks that were made, but are in `findings` only if they are violated.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub also_checked: Vec<CheckName>,
+    /// The name of the find for which a hunt or `shrink` has kept this run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub find: Option<String>,
     /// The checks that the scenario names.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub named: Vec<CheckName>,
@@ -141,6 +147,19 @@ pub struct Summary {
 }
 
 impl Summary {
+    /// The alarm that the find of this run is named after, or else the first one.
+    #[must_use]
+    pub fn main_alarm(&self) -> Option<&crate::wire_outcome::AlarmOutcome> {
+        let (all, name) = (&self.network.wire.as_ref()?.alarms, self.kept_for());
+        all.iter().find(|it| Some(it.invariant.word()) == name).or(all.first())
+    }
+
+    /// The name of its find, without the fault.
+    #[must_use]
+    pub fn kept_for(&self) -> Option<&str> {
+        self.find.as_ref()?.split(' ').next()
+    }
+
     /// The text of the file.
     #[must_use]
     pub fn json(&self) -> String {

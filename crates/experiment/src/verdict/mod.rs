@@ -107,8 +107,8 @@ pub struct Findings {
     pub partitions: Vec<Partition>,
     /// The commits that steps have expected.
     pub expected: Vec<Expected>,
-    /// Whether even the first write of the run is lost.
-    pub is_gone: bool,
+    /// Whether even the first write of the run is lost, if that could be read.
+    pub is_gone: Option<bool>,
     /// Whether all nodes had exited by themselves at the end.
     pub is_dead: bool,
     /// Whether all nodes have the same data, if they were compared.
@@ -153,6 +153,7 @@ pub(crate) fn summarize(
         let (name, how) = (&death.name, &death.status);
         Some(format!("{name} exited during `{rule}`, which is allowed: {how}"))
     }));
+    let also_checked = also_checked(&found, &network);
     let (scenario, faults_ns) = (&run.scenario, found.faults_ns);
     Summary {
         version: VERSION,
@@ -166,6 +167,8 @@ pub(crate) fn summarize(
         verdict: decided.verdict,
         exit_code: decided.verdict.exit_code(),
         findings: decided.checks,
+        also_checked,
+        find: None,
         named: record.named,
         gaps: record.gaps,
         timeline,
@@ -187,6 +190,18 @@ pub(crate) fn summarize(
     }
 }
 
+/// The checks that were made, although only a violation is listed.
+fn also_checked(found: &Findings, network: &Outcome) -> Vec<CheckName> {
+    let mut reported = found.reported.iter().flatten().filter(|_| found.several_leaders.is_none());
+    let has_terms = network.wire.is_none() && reported.any(|it| it.term.is_some());
+    let all = [
+        (CheckName::Processes, true),
+        (CheckName::Data, found.is_gone.is_some()),
+        (CheckName::Invariants, has_terms),
+    ];
+    all.into_iter().filter_map(|(check, is_made)| is_made.then_some(check)).collect()
+}
+
 /// Builds the record of a run.
 struct Recording<'a> {
     run: &'a Experiment,
@@ -202,7 +217,7 @@ impl Recording<'_> {
         let mut checked = Vec::new();
         let gone = "all data is gone: no node has even the first write of the run";
         let gone = Checked::new(CheckName::Data, (CheckVerdict::Violated, gone));
-        checked.extend(found.is_gone.then_some(gone));
+        checked.extend((found.is_gone == Some(true)).then_some(gone));
         checked.extend(self.histories());
         checked.extend(found.replicas.clone());
         checked.extend(self.liveness(network));

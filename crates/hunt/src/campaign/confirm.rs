@@ -2,13 +2,15 @@
 //! it is too slow again with the host to itself, and works there without faults.
 
 use super::Hunt;
-use crate::draft::{Draft, Time};
-use crate::runs::{Runs, violated};
+use crate::editable_scenario::{EditableScenario, Time};
+use crate::finds::ViolatingRun;
+use crate::runs::{Ended, Runs, violated};
 use crate::space::{Plan, Space};
 use crate::state::State;
 use crate::symptom::{self, Symptom};
 use raftq_common::Error;
 use raftq_common::check::CheckName;
+use raftq_common::clock::now;
 use raftq_control::status::Status;
 use raftq_harness::starvation::Starved;
 use raftq_results::verdict_stored::Summary;
@@ -21,61 +23,113 @@ pub(super) const NOT_REPEATED: &str = "the hunt ended before it was repeated alo
 const ROUNDS: u64 = 4;
 const CONTROL_MS: u64 = 3_000;
 
-/// No further episode of a repetition begins after this time.
+/// Episodes of a repetition begin for the rest of the hunt's time, within these limits.
+const REPEAT_MIN: Duration = Duration::from_secs(20);
 const REPEAT_MAX: Duration = Duration::from_secs(120);
 
 /// A suspicion that is to be repeated.
 pub(super) struct Suspicion {
-    key: String,
+    /// Its name in the result. A run that was undecided has none.
+    key: Option<String>,
+    symptom: String,
     /// Its last episode alone, and all episodes until then.
-    repeats: Vec<Draft>,
+    repeats: Vec<EditableScenario>,
 }
 
-impl Suspicion {
-    /// The suspicion of the run that was recorded last, if it has one. Repeating stops the hunt, so
-    /// only the first, second, fourth and so on of one name are repeated.
-    pub(super) fn of_last(state: &State, plan: &Plan, begun: usize) -> Result<Option<Self>, Error> {
+#[derive(Default)]
+pub(super) struct Suspicions {
+    pub(super) waiting: Vec<Suspicion>,
+    /// How many runs have left open whether the cluster recovers.
+    undecided: usize,
+}
+
+impl Suspicions {
+    /// After its time, a hunt repeats only what its exit code depends on.
+    pub(super) fn keep_decisive(&mut self, state: &State, is_running: bool) {
+        self.waiting.retain(|it| it.key.is_some() && state.new_finds() == 0 && !is_running);
+    }
+
+    /// Takes in the run that was recorded last. Repeating stops the hunt, so only the first,
+    /// second, fourth and so on of one name are repeated.
+    pub(super) fn add(
+        &mut self,
+        state: &State,
+        (plan, ended): (&Plan, &Ended),
+        begun: usize,
+    ) -> Result<(), Error> {
         let last = state.suspicions.last().filter(|it| it.run() == state.count());
-        let count = |key: &String| state.suspicions.iter().filter(|it| it.key() == *key).count();
-        let key = last.map(crate::finds::ViolatingRun::key);
-        let Some(key) = key.filter(|key| count(key).is_power_of_two()) else { return Ok(None) };
-        let whole = Draft::read(&plan.scenario)?;
+        let (key, symptom, count) = if let Some(last) = last {
+            let alike = state.suspicions.iter().filter(|it| it.key() == last.key());
+            (Some(last.key()), last.symptom(), alike.count())
+        } else if ended.result.as_ref().is_ok_and(is_excused_by_host) {
+            self.undecided += 1;
+            (None, CheckName::Recovers.word(), self.undecided)
+        } else {
+            return Ok(());
+        };
+        if !count.is_power_of_two() {
+            return Ok(());
+        }
+        let whole = EditableScenario::read(&plan.scenario)?;
         let repeats = if whole.can_repeat() && whole.rounds.is_none() {
             let begun = begun.clamp(1, whole.episodes().len());
             vec![whole.only(begun - 1..begun).with_rounds(ROUNDS), whole.only(0..begun)]
         } else {
             vec![whole]
         };
-        Ok(Some(Self { key, repeats }))
+        self.waiting.push(Suspicion { key, symptom: symptom.into(), repeats });
+        Ok(())
     }
+}
+
+/// Whether a run may have hidden a cluster that is stuck, because the hunt had filled the CPUs.
+fn is_excused_by_host(summary: &Summary) -> bool {
+    violated(summary).next().is_none()
+        && symptom::holds(summary, CheckName::Recovers.word()) == Some(false)
+        && summary.host.as_ref().is_some_and(Starved::is_full)
 }
 
 impl Hunt {
     /// Repeats a suspicion while no other run is under way. Returns why the hunt cannot go on.
     pub(super) fn confirm(
         &self,
-        Suspicion { key, repeats }: &Suspicion,
+        Suspicion { key, symptom, repeats }: &Suspicion,
+        ends_at: Duration,
         (space, state): (&Space, &mut State),
         runs: &mut Runs<Plan>,
         status: &mut Status,
     ) -> Result<Option<String>, Error> {
-        status.say(&format!("repeating `{key}` alone, after a control without faults"));
+        let (name, mut key) = (key.as_ref().unwrap_or(symptom), key.clone());
+        status.say(&format!("repeating `{name}` alone, after a control without faults"));
         let control = repeats[0].control(Time::of(CONTROL_MS));
         let (mut doubt, mut end) = (Some(NOT_REPEATED), None);
         for (turn, scenario) in [&control].into_iter().chain(repeats).enumerate() {
             let plan = Plan { scenario: scenario.json(), ..Plan::default() };
-            self.start(runs, &plan, (space, state), REPEAT_MAX)?;
+            let Some(time) = time_to_repeat(ends_at.saturating_sub(now()), self.running.is_some())
+            else {
+                break;
+            };
+            self.start(runs, &plan, (space, state), time)?;
             let Some((_, ended)) = runs.wait() else { break };
             end = self.spend(&ended).or_else(|| self.left_fault(&ended));
             let goes_on;
-            (doubt, goes_on) = judge(ended.result.as_ref().ok(), turn == 0);
+            (doubt, goes_on) = judge(ended.result.as_ref().ok(), symptom, turn == 0);
+            let is_unsafe =
+                ended.result.iter().flat_map(Symptom::all).any(|it| !it.is_about_time());
+            if is_unsafe || (doubt.is_none() && key.is_none()) {
+                status.say(&self.record(state, &plan, &ended)?);
+                let own = state.suspicions.last().filter(|it| it.run() == state.count());
+                key = key.or(own.map(ViolatingRun::key));
+            }
             if !goes_on || end.is_some() {
                 break;
             }
         }
-        status.say(&doubt.map_or(format!("`{key}` is confirmed"), |why| {
-            format!("`{key}` stays a suspicion: {why}")
+        let word = if key.is_some() { "a suspicion" } else { "undecided" };
+        status.say(&doubt.map_or(format!("`{name}` is confirmed"), |why| {
+            format!("`{name}` stays {word}: {why}")
         }));
+        let Some(key) = &key else { return Ok(end) };
         match doubt {
             None => state.confirm(key),
             Some(why) => {
@@ -87,8 +141,18 @@ impl Hunt {
     }
 }
 
+/// For how long a repetition begins episodes. A running cluster gets no fault after `--for`.
+fn time_to_repeat(left: Duration, is_running: bool) -> Option<Duration> {
+    let least = if is_running { Duration::ZERO } else { REPEAT_MIN };
+    Some(left.clamp(least, REPEAT_MAX)).filter(|it| !it.is_zero())
+}
+
 /// The doubt that is left after a run, and whether a further run may remove it.
-fn judge(summary: Option<&Summary>, is_control: bool) -> (Option<&'static str>, bool) {
+fn judge(
+    summary: Option<&Summary>,
+    wanted: &str,
+    is_control: bool,
+) -> (Option<&'static str>, bool) {
     let Some(summary) = summary else { return (Some("a repetition had no result"), false) };
     let works = violated(summary).next().is_none()
         && symptom::holds(summary, CheckName::Recovers.word()) == Some(true);
@@ -101,6 +165,22 @@ fn judge(summary: Option<&Summary>, is_control: bool) -> (Option<&'static str>, 
         false if Symptom::all(summary).is_empty() => {
             (Some("it did not occur again with the host to itself"), true)
         }
-        false => (None, false),
+        false if Symptom::all(summary).iter().any(|it| it.name == wanted) => (None, false),
+        false => (Some("its repetition had another violation"), true),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_cluster_of_raftq_gets_faults_after_the_time_of_the_hunt() {
+        let times = |is_running| {
+            [0, 5, 900]
+                .map(|it| Some(time_to_repeat(Duration::from_secs(it), is_running)?.as_secs()))
+        };
+        assert_eq!(times(true), [None, Some(5), Some(120)]);
+        assert_eq!(times(false), [Some(20), Some(20), Some(120)]);
     }
 }

@@ -2,12 +2,12 @@
 
 use super::Hunt;
 use super::confirm::NOT_REPEATED;
-use crate::draft::Draft;
+use crate::editable_scenario::EditableScenario;
 use crate::finds::{DIRECTORIES_MAX, ViolatingRun, restarts};
 use crate::runs::{Ended, write};
 use crate::space::Plan;
 use crate::state::{HELD, SUSPECTED, State, whole_line};
-use crate::symptom::Symptom;
+use crate::symptom::{Symptom, is_about_time};
 use crate::{situations, survey, yaml};
 use raftq_common::Error;
 use raftq_experiment::notes::IN_MEMORY;
@@ -48,7 +48,7 @@ impl Hunt {
                     "{line}, {} nodes, {episodes} episodes, {new} new situations",
                     summary.nodes
                 );
-                match ViolatingRun::of(summary, plan, &shown.begun, number)
+                match ViolatingRun::of((StoredRun::at(&ended.run()), summary), plan, &shown, number)
                     .map(|it| ViolatingRun { seconds, ..it })
                 {
                     Some(found) => self.keep(state, found, plan, ended)?,
@@ -80,7 +80,7 @@ impl Hunt {
         plan: &Plan,
         ended: &Ended,
     ) -> Result<(&'static str, Option<String>), Error> {
-        let mut scenario = Draft::read(&plan.scenario)?;
+        let mut scenario = EditableScenario::read(&plan.scenario)?;
         scenario.refer_to(&self.out.join(survey::FILE));
         write(&self.out.join(format!("{}.yaml", found.name)), &yaml::text(&scenario.json()))?;
         // Not every run shows that the nodes write no file.
@@ -109,7 +109,9 @@ impl Hunt {
 
 /// Why a run without a violation proves little.
 fn why_inconclusive(summary: &Summary, run: &Path) -> Option<String> {
-    let open = summary.findings.iter().find(|finding| finding.verdict == CheckVerdict::Undecided);
+    let open = summary.findings.iter().filter(|finding| finding.verdict == CheckVerdict::Undecided);
+    // A cluster that has not recovered explains the other doubts.
+    let open = open.min_by_key(|it| !is_about_time(&it.check));
     let warning = || summary.network.warnings.first().cloned().unwrap_or_default();
     let is_done = |fact| matches!(fact, Fact::Done { undo: false, failed: false, .. });
     let has_acted = summary.network.rules.iter().any(|rule| rule.acted > 0)

@@ -1,12 +1,12 @@
 //! What a hunt that goes on does with its earlier finds.
 
 use super::Hunt;
-use crate::draft::Draft;
+use crate::editable_scenario::EditableScenario;
 use crate::find_file::FindFile;
 use crate::finds::{self, ViolatingRun};
 use crate::retest::Effort;
 use crate::retest::tally::Verdict;
-use crate::runs::Runs;
+use crate::runs::{Ended, Runs};
 use crate::space::Plan;
 use crate::state::State;
 use raftq_common::Error;
@@ -24,19 +24,21 @@ const RETEST_MAX: Duration = Duration::from_secs(300);
 
 impl Hunt {
     /// Takes over the names that `shrink` has given, and retests all finds of another program.
+    /// Returns the runs that have shown other violations.
     pub(super) fn resume(
         &self,
         state: &mut State,
         runs: &mut Runs<Plan>,
         status: &mut Status,
-    ) -> Result<(), Error> {
+    ) -> Result<Vec<(Plan, Ended)>, Error> {
+        let mut others = Vec::new();
         for found in &mut state.found {
             if let Some(name) = self.shrunk(found).and_then(|it| it.find.name) {
                 found.after = name.split_once(" after ").unwrap_or_default().1.into();
             }
         }
         let is_local = self.running.is_none() && self.fleet.is_none();
-        let Some(file) = state.sources.changed().filter(|_| is_local) else { return Ok(()) };
+        let Some(file) = state.sources.changed().filter(|_| is_local) else { return Ok(others) };
         let file = shown(&file.to_string_lossy()).into_owned();
         status.say(&format!("the program has changed ({file}), so earlier runs no longer count"));
         let mut results = BTreeMap::new();
@@ -45,7 +47,7 @@ impl Hunt {
         let earlier: Vec<ViolatingRun> = lists.into_iter().flat_map(std::mem::take).collect();
         for (name, all) in finds::by_bug(&earlier) {
             status.say(&format!("retesting {} for up to {:.0?}", shown(&name), self.retest_time()));
-            let (verdict, why) = self.retest(&all, runs)?;
+            let (verdict, why) = self.retest(&all, runs, &mut others)?;
             status.say(&format!("{}: {}; {why}", verdict.word(), shown(&name)));
             results.extend(all.iter().map(|it| (it.run(), (verdict, why.clone()))));
         }
@@ -64,7 +66,7 @@ impl Hunt {
         }
         state.outdate();
         state.sources.accept_all();
-        Ok(())
+        Ok(others)
     }
 
     fn retest_time(&self) -> Duration {
@@ -76,6 +78,7 @@ impl Hunt {
         &self,
         all: &[&ViolatingRun],
         runs: &mut Runs<Plan>,
+        others: &mut Vec<(Plan, Ended)>,
     ) -> Result<(Verdict, String), Error> {
         let shrunk = all.iter().find_map(|it| self.shrunk(it));
         let Some(file) = shrunk.or_else(|| all.iter().find_map(|it| self.as_found(it).ok())) else {
@@ -86,14 +89,10 @@ impl Hunt {
         };
         let evidence = self.out.join(format!("{}-again", all[0].run()));
         let effort = Effort { runs: None, jobs: self.jobs, lasts: self.retest_time() };
-        let tally = effort.test(&file, runs, &evidence)?;
-        Ok(match tally.others.first().filter(|_| tally.verdict() != Verdict::StillThere) {
-            Some(other) => {
-                let (other, at) = (shown(other), evidence.display());
-                (Verdict::NotReached, format!("it violates `{other}`: see {at}/report.html"))
-            }
-            None => (tally.verdict(), tally.reason()),
-        })
+        let (tally, ended) = effort.test(&file, runs, &evidence)?;
+        let plan = Plan { scenario: file.scenario.json(), ..Plan::default() };
+        others.extend(ended.into_iter().map(|(_, ended)| (plan.clone(), ended)));
+        Ok((tally.verdict(), tally.reason()))
     }
 
     /// What `raftq shrink` has made of a run.
@@ -106,7 +105,8 @@ impl Hunt {
     /// The whole scenario of a run. Without a rate, it can only show that the bug is still there.
     fn as_found(&self, found: &ViolatingRun) -> Result<FindFile, Error> {
         let path = self.out.join(format!("{}.yaml", found.name));
-        let scenario = Draft::read(&Scenario::load(&path, &Replacements::default())?.0.tree())?;
+        let scenario =
+            EditableScenario::read(&Scenario::load(&path, &Replacements::default())?.0.tree())?;
         let find = Find { violates: vec![found.symptom().into()], ..Find::default() };
         Ok(FindFile { path, find, scenario })
     }

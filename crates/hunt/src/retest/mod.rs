@@ -13,6 +13,7 @@ use raftq_common::error::Context as _;
 use raftq_common::text::shown;
 use raftq_control::status::{self, Status};
 use raftq_experiment::node_states;
+use raftq_results::commands::privileged;
 use raftq_results::directory::{Reserved, is_free};
 use raftq_results::facts::NodeState;
 use raftq_results::gap::Missing;
@@ -74,8 +75,8 @@ impl Retest {
             let (path, began) = (shown(&file.path.to_string_lossy()).into_owned(), now());
             status.say(&format!("running {path} ({number} of {})", finds.len()));
             let evidence = out.join(format!("{number}"));
-            let tally = self.effort.test(file, &mut runs, &evidence)?;
-            let case = finding(path, &tally, &evidence);
+            let (tally, others) = self.effort.test(file, &mut runs, &evidence)?;
+            let case = finding(path, &tally, &evidence, &others)?;
             let (word, detail) = (tally.verdict().word(), case.detail.replace('\n', "\n  "));
             status::print(&format!("{word}: {} in {}\n  {detail}\n", file.name(), case.check));
             let mut result = json!(tally);
@@ -125,20 +126,37 @@ impl Retest {
     }
 }
 
-/// The result of a find as a test case. Another violation fails it, too.
-fn finding(path: String, tally: &Tally, evidence: &Path) -> Finding {
+/// The result of a find as a test case. Another violation fails it, too, and its run is kept.
+fn finding(
+    path: String,
+    tally: &Tally,
+    evidence: &Path,
+    others: &[Other],
+) -> Result<Finding, Error> {
     let mut lines = vec![tally.reason()];
     lines.extend((!tally.evidence.is_empty()).then(|| excerpt(&tally.evidence)));
-    lines.extend(tally.others.iter().map(|name| format!("also violated: {}", shown(name))));
     lines
         .extend(evidence.exists().then(|| format!("report    {}/report.html", evidence.display())));
+    for (number, (symptom, ended)) in (1..).zip(others) {
+        let run = evidence.with_extension(format!("also-{number}"));
+        ended.keep(&run)?;
+        lines.push(format!(
+            "also violated: {}: {}",
+            shown(&symptom.name),
+            first_line(&symptom.detail)
+        ));
+        lines.push(format!("reduce    {}", privileged(&["shrink", &run.to_string_lossy()])));
+    }
     let verdict = match tally.verdict() {
         Verdict::Fixed if tally.others.is_empty() => CheckVerdict::Holds,
         Verdict::NotReached if tally.others.is_empty() => CheckVerdict::Undecided,
         _ => CheckVerdict::Violated,
     };
-    Finding { check: path, verdict, detail: lines.join("\n") }
+    Ok(Finding { check: path, verdict, detail: lines.join("\n") })
 }
+
+/// A violation that is not that of the find, and its first run.
+type Other = (Symptom, Ended);
 
 impl Effort {
     /// Runs a find. The run that says most about its verdict is kept in `evidence`.
@@ -147,7 +165,8 @@ impl Effort {
         file: &FindFile,
         runs: &mut Runs<T>,
         evidence: &Path,
-    ) -> Result<Tally, Error> {
+    ) -> Result<(Tally, Vec<Other>), Error> {
+        let mut others = Vec::new();
         let (mut tally, deadline) = (Tally::new(&file.find), Deadline::after(self.lasts));
         let (mut jobs, mut seeds) = (jobs::for_repeats(self.jobs) as u64, 1..);
         while !interrupted() && (self.runs.is_some() || tally.verdict() != Verdict::StillThere) {
@@ -168,13 +187,17 @@ impl Effort {
             if jobs > 1 && !symptoms.is_empty() && symptoms.iter().all(Symptom::is_about_time) {
                 // The other runs may have slowed it down, so all begins again, one at a time.
                 runs.cancel();
+                let found = std::mem::take(&mut tally.others);
                 (jobs, tally) = (1, Tally::new(&file.find));
+                tally.others = found;
             } else if count(&file.find, &ended, &symptoms, &mut tally)? {
                 ended.keep(evidence)?;
+            } else if tally.others.len() > others.len() {
+                others.push((symptoms[0].clone(), ended));
             }
         }
         runs.cancel();
-        Ok(tally)
+        Ok((tally, others))
     }
 }
 
@@ -200,17 +223,16 @@ fn count(find: &Find, ended: &Ended, all: &[Symptom], tally: &mut Tally) -> Resu
         tally.fail(&own.detail);
         return Ok(is_first);
     }
-    let is_first = is_first && tally.others.is_empty();
     tally.others.extend(all.first().map(|it| it.name.clone()));
     if let Some(why) = why_unchecked(find, summary).or_else(|| still_starting(&ended.run())) {
         tally.miss(first_line(&why));
-        return Ok(is_first && (!all.is_empty() || tally.runs == 1));
+        return Ok(is_first && all.is_empty());
     }
     let mut rounds = trigger::rounds(&ended.run(), all.first().and_then(|it| it.at));
     // Another violation ends the steps, perhaps before this one could show.
     rounds.pop_if(|_| !all.is_empty() && !find.trigger.is_empty());
     tally.pass(&find.trigger, &rounds);
-    Ok(is_first && !all.is_empty())
+    Ok(false)
 }
 
 /// The beginning of a text that may have the output of a node.

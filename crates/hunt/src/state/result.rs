@@ -114,6 +114,10 @@ impl State {
         }
         add("disk", &self.disk_text(all).unwrap_or_default());
         add("report", &format!("{at}/report.html"));
+        let retested = out.join(format!("{}-again/report.html", all[0].run()));
+        if retested.exists() {
+            add("retested", &retested.to_string_lossy());
+        }
         add("again", &privileged(&[&["run".to_owned(), format!("{at}.yaml")], options].concat()));
         // `raftq shrink` starts clusters of its own.
         if options.is_empty() {

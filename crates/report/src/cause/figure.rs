@@ -78,7 +78,7 @@ pub fn figure(run: &Path, summary: &Summary, check: &str, at: Option<u64>) -> Op
         let lines: Vec<_> = lines.iter().map(|line| shown(line)).collect();
         let _ = write!(text, "\n({letter}) {seconds:.3} s: {}\n{table}", lines.join("\n    "));
     }
-    let alarm = summary.network.wire.iter().flat_map(|wire| &wire.alarms).next();
+    let alarm = summary.main_alarm();
     let why = match alarm.filter(|_| finding.check == "invariants") {
         Some(alarm) => format!("{}\n{}", alarm.said, alarm.evidence.join("\n")),
         None => finding.detail.clone(),
@@ -92,7 +92,7 @@ pub fn figure(run: &Path, summary: &Summary, check: &str, at: Option<u64>) -> Op
 pub fn time_of(summary: &Summary, check: &str) -> Option<u64> {
     if check == "invariants" {
         let start = summary.timeline.rules_start_ns?;
-        let alarm = summary.network.wire.as_ref()?.alarms.first()?;
+        let alarm = summary.main_alarm()?;
         // It may be from before the rules' clock.
         let at = std::time::Duration::try_from_secs_f64(start as f64 / 1e9 + alarm.at_s + 0.001);
         return Some(raftq_common::time::Nanos::from(at.unwrap_or_default()).0);

@@ -14,7 +14,7 @@ use std::path::Path;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct Draft {
+pub(super) struct EditableScenario {
     pub(super) about: Option<String>,
     pub(super) cluster: Cluster,
     pub(super) seed: Option<Count>,
@@ -109,7 +109,7 @@ impl Time {
     }
 }
 
-impl Draft {
+impl EditableScenario {
     /// Reads the tree of a scenario.
     pub(super) fn read(tree: &Value) -> Result<Self, Error> {
         let mut all = tree.as_object().cloned().unwrap_or_default();

@@ -11,9 +11,9 @@ const ENTRIES_MAX: usize = 5_000;
 
 /// Files, each with a sum of the sizes and times that it stands for.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(super) struct Sources(BTreeMap<PathBuf, u64>);
+pub(super) struct ProgramFiles(BTreeMap<PathBuf, u64>);
 
-impl Sources {
+impl ProgramFiles {
     pub(super) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -79,7 +79,7 @@ mod tests {
         std::fs::create_dir(directory.path().join("raft")).expect("a directory");
         write("server.py", "1");
         write("raft/log.py", "1");
-        let mut sources = Sources::default();
+        let mut sources = ProgramFiles::default();
         sources.accept(&directory.path().join("server.py"));
         write("hunt.log", "1");
         assert_eq!(sources.changed(), None);

@@ -1,6 +1,6 @@
-//! Runs several scenarios side by side, until one of them has shown a violation often enough.
+//! Runs several scenarios side by side, and counts how often each shows a violation.
 
-use super::draft::Draft;
+use super::editable_scenario::EditableScenario;
 use super::runs::{Ended, Runs, first_line};
 use super::symptom::Symptom;
 use super::trigger::{self, Sample};
@@ -11,8 +11,8 @@ use raftq_control::status::Status;
 use std::collections::BTreeMap;
 
 /// A scenario, and what its runs have shown.
-pub(super) struct Series {
-    pub(super) scenario: Draft,
+pub(super) struct Candidate {
+    pub(super) scenario: EditableScenario,
     pub(super) trials: Trials,
     pub(super) sample: Sample,
     /// Its last run with the violation.
@@ -24,21 +24,27 @@ pub(super) struct Series {
     waiting: BTreeMap<u64, Ended>,
 }
 
-impl Series {
-    pub(super) fn new(scenario: Draft) -> Self {
+impl Candidate {
+    pub(super) fn new(scenario: EditableScenario) -> Self {
         let (trials, sample, waiting) = Default::default();
         Self { scenario, trials, sample, evidence: None, is_good: None, started: 0, waiting }
     }
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Until {
+    OneIsGood,
+    AllAreJudged,
+}
+
 /// Whether one is good. Earlier ones save more, and are awaited while none of their runs has held.
-fn has_winner(all: &[Series]) -> bool {
-    let may_win = |it: &&Series| it.is_good.unwrap_or(it.trials.violated == it.trials.runs);
+fn has_winner(all: &[Candidate]) -> bool {
+    let may_win = |it: &&Candidate| it.is_good.unwrap_or(it.trials.violated == it.trials.runs);
     all.iter().find(may_win).is_some_and(|it| it.is_good.is_some())
 }
 
 /// The runs that look for one violation.
-pub(super) struct Race<'s> {
+pub(super) struct CandidateRuns<'s> {
     pub(super) runs: Runs<(usize, u64)>,
     pub(super) status: &'s mut Status,
     /// The name of the violation.
@@ -52,61 +58,67 @@ pub(super) struct Race<'s> {
     pub(super) started: u64,
 }
 
-impl Race<'_> {
-    /// Runs until `decide` finds one series good, or all bad. Earlier ones run first.
+impl CandidateRuns<'_> {
+    /// Runs candidates until `decide` has judged enough of them. Earlier ones run first.
     pub(super) fn run(
         &mut self,
-        all: &mut [Series],
+        all: &mut [Candidate],
+        until: Until,
         deadline: Option<Deadline>,
         decide: impl Fn(&Trials) -> Option<bool>,
     ) -> Result<(), Error> {
         let is_over = || interrupted() || deadline.is_some_and(Deadline::passed);
-        while !is_over() && !has_winner(all) {
-            self.fill(all)?;
+        while !is_over() && (until == Until::AllAreJudged || !has_winner(all)) {
+            self.fill(all, until)?;
             if !self.runs.is_active() || all.iter().all(|it| it.is_good.is_some()) {
                 break;
             }
             let Some(((index, number), ended)) = self.runs.poll() else { continue };
-            let series = &mut all[index];
-            series.waiting.insert(number, ended);
-            while series.is_good.is_none()
-                && let Some(ended) = series.waiting.remove(&series.trials.runs)
+            let candidate = &mut all[index];
+            candidate.waiting.insert(number, ended);
+            while candidate.is_good.is_none()
+                && let Some(ended) = candidate.waiting.remove(&candidate.trials.runs)
             {
-                self.count(series, ended);
-                series.is_good = decide(&series.trials);
+                self.count(candidate, ended);
+                candidate.is_good = decide(&candidate.trials);
             }
         }
         self.runs.cancel();
         Ok(())
     }
 
-    fn fill(&mut self, all: &mut [Series]) -> Result<(), Error> {
+    fn fill(&mut self, all: &mut [Candidate], until: Until) -> Result<(), Error> {
         while self.runs.count() < self.jobs {
-            let open = all.iter_mut().take_while(|it| it.is_good != Some(true)).enumerate();
+            let best = all.iter().position(|it| it.is_good == Some(true));
+            let open = all.iter_mut().enumerate().filter(|(i, it)| match until {
+                Until::OneIsGood => best.is_none_or(|best| *i < best),
+                // Its first run mostly decides.
+                Until::AllAreJudged => it.started == it.trials.runs,
+            });
             let open = open.filter(|(_, it)| it.is_good.is_none() && it.started < self.runs_max);
             // One that has not shown the violation in its first run waits for the others.
-            let rank = |it: &Series| it.started - it.trials.violated;
-            let Some((index, series)) = open.min_by_key(|(_, it)| rank(it)) else { break };
+            let rank = |it: &Candidate| it.started - it.trials.violated;
+            let Some((index, candidate)) = open.min_by_key(|(_, it)| rank(it)) else { break };
             // Steps draw their nodes, and the result must not depend on one draw.
-            let seeded = series.scenario.with_seed(self.started);
-            let scenario = if seeded.steps.is_empty() { &series.scenario } else { &seeded };
-            self.runs.start((index, series.started), &scenario.json())?;
-            (series.started, self.started) = (series.started + 1, self.started + 1);
+            let seeded = candidate.scenario.with_seed(self.started);
+            let scenario = if seeded.steps.is_empty() { &candidate.scenario } else { &seeded };
+            self.runs.start((index, candidate.started), &scenario.json())?;
+            (candidate.started, self.started) = (candidate.started + 1, self.started + 1);
         }
         Ok(())
     }
 
-    fn count(&mut self, series: &mut Series, ended: Ended) {
+    fn count(&mut self, candidate: &mut Candidate, ended: Ended) {
         if let Err(error) = &ended.result {
             self.status.say(&format!("a run has no result: {}", first_line(&error.to_string())));
             self.failure = Some(error.clone());
         }
         let symptom = ended.result.iter().flat_map(Symptom::all).find(|it| it.name == self.wanted);
         let rounds = trigger::rounds(&ended.run(), symptom.as_ref().and_then(|it| it.at));
-        series.trials.add(rounds.len() as u64, symptom.is_some());
-        series.sample.add(rounds, symptom.is_some());
+        candidate.trials.add(rounds.len() as u64, symptom.is_some());
+        candidate.sample.add(rounds, symptom.is_some());
         if symptom.is_some() {
-            series.evidence = Some(ended);
+            candidate.evidence = Some(ended);
         }
     }
 }

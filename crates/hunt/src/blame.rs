@@ -1,0 +1,136 @@
+//! Which episode and which kind of fault a violation is blamed on.
+
+use super::editable_scenario::EditableScenario;
+use super::episodes::Written;
+use super::fault::Fault;
+use raftq_results::facts::Fact;
+use raftq_results::stored_run::TimedFact;
+use serde_json::Value;
+use std::collections::BTreeSet;
+
+pub(super) type Faults = BTreeSet<Fault>;
+
+/// Faults with bugs of their own. The first of a family is its name. If an episode has several
+/// families, the first is blamed.
+const FAMILIES: [&[Fault]; 9] = [
+    &[Fault::FirstStart],
+    &[Fault::FailedSync],
+    &[Fault::PowerFailure],
+    &[Fault::Replace, Fault::Learner],
+    &[Fault::Upgrade],
+    &[Fault::Kill, Fault::Crash, Fault::Stop],
+    &[Fault::Clock],
+    &[Fault::Transfer],
+    &[Fault::Late],
+];
+
+/// The family of a fault.
+pub(super) fn faults_of(family: &str) -> &'static [Fault] {
+    FAMILIES
+        .into_iter()
+        .find(|faults| Fault::named(family).is_some_and(|it| faults.contains(&it)))
+        .unwrap_or_default()
+}
+
+/// The index of the worst family among these faults.
+fn rank(faults: &Faults) -> Option<usize> {
+    FAMILIES.iter().position(|family| family.iter().any(|it| faults.contains(it)))
+}
+
+/// The name of that family; empty if they belong to none.
+pub(super) fn family(faults: &Faults) -> String {
+    rank(faults).map(|i| FAMILIES[i][0].to_string()).unwrap_or_default()
+}
+
+/// The faults in the `do` of a rule or a step, as far as they belong to a family.
+fn of_action(action: &Value) -> Faults {
+    let named = |text: &str| match text.split([' ', '_']).next()? {
+        "power" => Some(Fault::PowerFailure),
+        "remove" | "add" | "promote" => Some(Fault::Replace),
+        "restart" | "rolling" => Some(Fault::Kill),
+        word => Fault::named(word),
+    };
+    match action {
+        Value::Array(all) => all.iter().flat_map(of_action).collect(),
+        Value::Object(_) if action.pointer("/disk/error").is_some() => [Fault::FailedSync].into(),
+        Value::Object(all) => all.keys().filter_map(|key| named(key)).collect(),
+        other => other.as_str().and_then(named).into_iter().collect(),
+    }
+}
+
+/// The faults of all rules and steps.
+pub(super) fn of_scenario(scenario: &EditableScenario) -> Faults {
+    let mut all: Faults = scenario.actions().flat_map(of_action).collect();
+    if all.contains(&Fault::PowerFailure) && scenario.cluster.sync_after_start.is_none() {
+        all.insert(Fault::FirstStart);
+    }
+    all
+}
+
+/// The faults of each `planned` episode that a run has begun until this time.
+pub(super) fn begun_faults(
+    (steps, planned): (&[Written], &[Faults]),
+    facts: impl Iterator<Item = TimedFact>,
+    until_ns: u64,
+) -> Vec<Faults> {
+    let begins = |it: &TimedFact| matches!(it.fact, Fact::Active { .. } | Fact::Ordered { .. });
+    let begun: BTreeSet<String> =
+        facts.filter(|it| it.run_ns <= until_ns && begins(it)).map(|it| it.rule).collect();
+    let steps: Vec<_> = (1..).zip(steps).collect();
+    let of_episode = |(steps, planned): (&[(usize, &Written)], &Faults)| {
+        let taken = steps.iter().filter(|(number, step)| begun.contains(&step.name(*number)));
+        let mut all: Faults = taken.filter_map(|it| it.1.action()).flat_map(of_action).collect();
+        if all.contains(&Fault::PowerFailure) {
+            all.extend(planned.get(&Fault::FirstStart));
+        }
+        all
+    };
+    steps.split_inclusive(|it| *it.1 == Written::Heal).zip(planned).map(of_episode).collect()
+}
+
+/// The episode with the worst fault from the first operation of the evidence until the violation.
+/// `None` if that came before all faults, which lasted `from` one time `to` another.
+pub(super) fn episode(
+    faults: &[Faults],
+    begun: &[u64],
+    (from, to): (u64, u64),
+    (made, seen): (u64, u64),
+) -> Option<usize> {
+    let episode_at = |at: u64| begun.partition_point(|began| *began <= at).saturating_sub(1);
+    // A write that only the final reads miss was most likely lost soon after it was made.
+    let last = if seen == to && made > from { episode_at(made) + 1 } else { usize::MAX };
+    let episodes = episode_at(made)..=episode_at(seen).min(last);
+    episodes
+        .min_by_key(|it| faults.get(*it).and_then(rank).unwrap_or(usize::MAX))
+        .filter(|_| seen > from)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn the_episode_of_the_evidence_is_blamed_and_not_the_last_one() {
+        let faults = [Fault::Cut, Fault::Kill, Fault::Cut, Fault::PowerFailure];
+        let faults = faults.map(|it| [it].into());
+        let blamed = |made, seen| episode(&faults, &[10, 20, 30, 40], (10, 50), (made, seen));
+        assert_eq!(blamed(12, 15), Some(0));
+        assert_eq!(blamed(15, 35), Some(1), "the worst fault between the two");
+        assert_eq!(blamed(15, 50), Some(1), "only the final reads have missed it");
+        assert_eq!(blamed(3, 5), None);
+    }
+
+    #[test]
+    fn a_fault_that_came_after_the_violation_is_not_blamed() {
+        let steps = [json!({ "name": "a", "do": "late" }), json!({ "do": "power_failure" })];
+        let (steps, planned) = (steps.map(Written::from), [[Fault::FirstStart].into()]);
+        let fact = |(run_ns, rule): (u64, &str)| {
+            let (what, nodes) = Default::default();
+            TimedFact { run_ns, rule: rule.into(), what, nodes, fact: Fact::active(Vec::new()) }
+        };
+        let facts = || [(2, "a"), (4, "step 2")].into_iter().map(fact);
+        let blamed = [1, 3, 5].map(|at| family(&begun_faults((&steps, &planned), facts(), at)[0]));
+        assert_eq!(blamed, ["", "late", "first_start"]);
+    }
+}
