@@ -39,6 +39,7 @@ fn a_hunt_that_goes_on_after_a_fix_proves_it_first() {
     let steps = "steps: [{ name: end it, node: n1, do: kill, for: 50ms }, heal]";
     fs::write(at.join("s.yaml"), [RESTART, steps].concat()).expect("a scenario");
     must_say(at, "hunt s.yaml --first -j1 --out h", 1, "processes:server.py:main after kill");
+    must_say(at, "shrink h", 4, "h is a hunt, not one of its runs");
     must_say(at, "retest h", 4, "h has no scenario with the key `find`");
     let finds = fs::read_to_string(at.join("h/finds.txt")).expect("the names");
     let run = format!("h/{}", finds.trim().rsplit(' ').next().expect("a run"));
@@ -54,7 +55,11 @@ fn a_hunt_that_goes_on_after_a_fix_proves_it_first() {
     must_say(at, "retest h --runs 1", 2, "in at least 5 runs");
     edit(&server, START, &crash);
     must_say(at, "hunt s.yaml --for 0s -j1 --out h", 1, &format!("violated: {name}"));
-    edit(&server, &crash, START);
+    let other = format!("    os.path.exists(args.data + '/state') and os._exit(3)\n{START}");
+    edit(&server, &crash, &other);
+    must_say(at, "retest h --runs 1 --out o", 1, "shrink o/1.also-1");
+    must_say(at, "hunt s.yaml --for 0s -j5 --out h", 1, "violated: processes after kill");
+    edit(&server, &other, START);
     let find = at.join(run).join("shrunk/scenario.yaml");
     edit(&find, "step 1 acted", "step 1 came");
     must_say(at, "retest h --runs 1", 2, "a round went without `step 1 came`");
@@ -77,6 +82,18 @@ fn a_run_that_ends_before_a_restarted_node_responds_is_no_trial() {
 rules: [{ node: random follower, do: kill, for: 50ms }]";
     fs::write(at.join("f.yaml"), RESTART.replace("nodes: 1", "nodes: 3") + find).expect("a find");
     must_say(at, "retest f.yaml --runs 1", 2, "was starting; add `rejoins`");
+}
+
+#[test]
+fn a_check_that_is_listed_only_if_violated_has_to_be_made() {
+    let directory = project();
+    let at = directory.path();
+    let find =
+        "find: { violates: data, failed: 5 of 5 }\nrules: [{ node: n1, do: kill, for: 50ms }]";
+    fs::write(at.join("f.yaml"), [RESTART, find].concat()).expect("a find");
+    must_say(at, "retest f.yaml --runs 1", 2, "the run has not checked `data`");
+    edit(&at.join("f.yaml"), "nodes: 1", "nodes: 1, disk: ext4");
+    must_say(at, "retest f.yaml --runs 1", 2, "1 trials in 1 runs have passed");
 }
 
 #[test]

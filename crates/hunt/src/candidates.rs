@@ -1,4 +1,4 @@
-//! Runs several scenarios side by side, and counts how often each shows a violation.
+//! Runs several scenarios side by side, until one of them has shown a violation often enough.
 
 use super::editable_scenario::EditableScenario;
 use super::runs::{Ended, Runs, first_line};
@@ -31,12 +31,6 @@ impl Candidate {
     }
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Until {
-    OneIsGood,
-    AllAreJudged,
-}
-
 /// Whether one is good. Earlier ones save more, and are awaited while none of their runs has held.
 fn has_winner(all: &[Candidate]) -> bool {
     let may_win = |it: &&Candidate| it.is_good.unwrap_or(it.trials.violated == it.trials.runs);
@@ -59,17 +53,16 @@ pub(super) struct CandidateRuns<'s> {
 }
 
 impl CandidateRuns<'_> {
-    /// Runs candidates until `decide` has judged enough of them. Earlier ones run first.
+    /// Runs until `decide` finds one candidate good, or all bad. Earlier ones run first.
     pub(super) fn run(
         &mut self,
         all: &mut [Candidate],
-        until: Until,
         deadline: Option<Deadline>,
         decide: impl Fn(&Trials) -> Option<bool>,
     ) -> Result<(), Error> {
         let is_over = || interrupted() || deadline.is_some_and(Deadline::passed);
-        while !is_over() && (until == Until::AllAreJudged || !has_winner(all)) {
-            self.fill(all, until)?;
+        while !is_over() && !has_winner(all) {
+            self.fill(all)?;
             if !self.runs.is_active() || all.iter().all(|it| it.is_good.is_some()) {
                 break;
             }
@@ -87,14 +80,9 @@ impl CandidateRuns<'_> {
         Ok(())
     }
 
-    fn fill(&mut self, all: &mut [Candidate], until: Until) -> Result<(), Error> {
+    fn fill(&mut self, all: &mut [Candidate]) -> Result<(), Error> {
         while self.runs.count() < self.jobs {
-            let best = all.iter().position(|it| it.is_good == Some(true));
-            let open = all.iter_mut().enumerate().filter(|(i, it)| match until {
-                Until::OneIsGood => best.is_none_or(|best| *i < best),
-                // Its first run mostly decides.
-                Until::AllAreJudged => it.started == it.trials.runs,
-            });
+            let open = all.iter_mut().take_while(|it| it.is_good != Some(true)).enumerate();
             let open = open.filter(|(_, it)| it.is_good.is_none() && it.started < self.runs_max);
             // One that has not shown the violation in its first run waits for the others.
             let rank = |it: &Candidate| it.started - it.trials.violated;

@@ -7,9 +7,6 @@ use raftq_core::rules::Table;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-/// Fewer steps are not left out together: mostly one of them is needed.
-const GROUP_MIN: usize = 5;
-
 /// Each with a description that stays the same while other parts change. All are valid, and none
 /// makes a correct system violate `check`.
 pub(super) fn all(scenario: &EditableScenario, check: &str) -> Vec<(String, EditableScenario)> {
@@ -131,10 +128,7 @@ impl Reductions<'_> {
     fn fewer_steps(&mut self) {
         let all = &self.scenario.steps;
         let halve = |size: &usize| (*size > 1).then(|| size / 2);
-        let sizes = std::iter::successors(Some((all.len() / 2).max(1)), halve);
-        for size in
-            sizes.filter(|size| *size == 1 || *size >= GROUP_MIN || std::env::var("CHUNKS").is_ok())
-        {
+        for size in std::iter::successors(Some((all.len() / 2).max(1)), halve) {
             for first in (0..all.len()).step_by(size).rev() {
                 let gone = first..all.len().min(first + size);
                 let rest = episodes::without(all, &gone);

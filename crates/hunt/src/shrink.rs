@@ -1,6 +1,6 @@
 //! `raftq shrink`: makes the scenario of a run smaller, as long as its violation still occurs.
 
-use super::candidates::{Candidate, CandidateRuns, Until};
+use super::candidates::{Candidate, CandidateRuns};
 use super::editable_scenario::EditableScenario;
 use super::runs::{Runs, write};
 use super::symptom::Symptom;
@@ -24,9 +24,6 @@ use std::time::Duration;
 
 /// How many episodes a run has while the guilty one is looked for.
 const SEARCHED: u64 = 6;
-
-/// So many reductions for each job are tried alone, before the good ones are combined.
-const BATCH: usize = 3;
 
 /// The share of the time after which no smaller scenario is tried, so that the result is measured.
 const REDUCING: f64 = 0.7;
@@ -60,7 +57,6 @@ struct Search<'s> {
     runs: CandidateRuns<'s>,
     symptom: Symptom,
     began: Duration,
-    undone: HashSet<Attempt>,
 }
 
 impl Shrink {
@@ -76,8 +72,7 @@ impl Shrink {
             failure: None,
             started: 0,
         };
-        let mut search =
-            Search { shrink: self, runs, symptom, began: now(), undone: HashSet::new() };
+        let mut search = Search { shrink: self, runs, symptom, began: now() };
         let first = search.first(&whole)?;
         let before = first.trials;
         let (mut kept, is_smallest) = search.reduce(first)?;
@@ -205,7 +200,7 @@ impl Search<'_> {
             // An estimate needs no more than three violations.
             let decide = |it: &Trials| (it.violated >= 3 || end.passed()).then_some(true);
             let mut candidate = [Candidate::new(part)];
-            self.runs.run(&mut candidate, Until::OneIsGood, (runs > 0).then_some(end), decide)?;
+            self.runs.run(&mut candidate, (runs > 0).then_some(end), decide)?;
             let [candidate] = candidate;
             if candidate.trials.violated > 0 {
                 return Ok(candidate);
@@ -229,96 +224,41 @@ impl Search<'_> {
         let (mut pooled, mut best) = (first.trials, first.scenario.clone());
         let Trials { runs, violated, .. } = pooled;
         self.runs.status.say(&format!("{violated} of {runs}. Ctrl-C keeps the smallest so far"));
-        let mut kept = vec![first];
-        while !self.deadline(REDUCING).passed() && !interrupted() {
+        let (mut undone, mut kept, deadline) =
+            (HashSet::new(), vec![first], self.deadline(REDUCING));
+        while !deadline.passed() && !interrupted() {
             write(&self.shrink.out.join(SCENARIO), &best.file(None))?;
-            let rate = pooled.rate();
-            let mut batch = self.untried(&best, rate);
-            if batch.is_empty() {
+            let (rate, most) = (pooled.rate(), self.shrink.runs);
+            let candidate = |(attempt, next): (Attempt, EditableScenario)| {
+                (attempt, Candidate::new(next.with_rounds(rounds_for(rate))))
+            };
+            let (attempts, mut all): (Vec<_>, Vec<_>) =
+                untried(&best, &self.symptom, &undone).into_iter().map(candidate).unzip();
+            if all.is_empty() {
                 return Ok((kept, true));
             }
-            batch.truncate(BATCH * self.runs.jobs);
-            let passed = self.try_each(batch, rate)?;
-            if let Some(smaller) = self.try_together(passed, rate)? {
-                pooled.violated += smaller.trials.violated;
-                pooled.rounds += smaller.trials.rounds;
-                best.clone_from(&smaller.scenario);
-                kept.push(smaller);
+            let decide =
+                |it: &Trials| it.decide(rate).or((it.runs == most).then(|| it.is_kept(rate)));
+            self.runs.run(&mut all, Some(deadline), decide)?;
+            let before = kept.len();
+            for (attempt, candidate) in attempts.into_iter().zip(all) {
+                // A second good one is tried again, together with the first.
+                let result = candidate.is_good.filter(|is_good| !is_good || kept.len() == before);
+                let Some(is_kept) = result else { continue };
+                let Trials { runs, violated, rounds } = candidate.trials;
+                let word = if is_kept { "kept" } else { "undone" };
+                self.runs.status.say(&format!("{word:6}  {violated} of {runs}  {}", attempt.0));
+                if is_kept {
+                    (pooled.violated, pooled.rounds) =
+                        (pooled.violated + violated, pooled.rounds + rounds);
+                    best.clone_from(&candidate.scenario);
+                    kept.push(candidate);
+                } else {
+                    undone.insert(attempt);
+                }
             }
         }
         Ok((kept, false))
-    }
-
-    /// Returns the reductions after which the violation occurs at all.
-    fn try_each(&mut self, batch: Vec<Reduced>, rate: f64) -> Result<Vec<Reduced>, Error> {
-        let (attempts, mut all): (Vec<_>, Vec<_>) = batch.into_iter().unzip();
-        let most = self.shrink.runs;
-        let decide = |it: &Trials| (it.violated > 0).then_some(true).or(it.verdict(rate, most));
-        self.runs.run(&mut all, Until::AllAreJudged, Some(self.deadline(REDUCING)), decide)?;
-        let mut passed = Vec::new();
-        for (attempt, mut candidate) in attempts.into_iter().zip(all) {
-            match candidate.is_good {
-                Some(true) => {
-                    candidate.is_good = candidate.trials.verdict(rate, most);
-                    passed.push((attempt, candidate));
-                }
-                Some(false) => self.undo(attempt, candidate.trials),
-                None => {}
-            }
-        }
-        Ok(passed)
-    }
-
-    /// Makes as many of these reductions at once as keep the rate.
-    fn try_together(&mut self, all: Vec<Reduced>, rate: f64) -> Result<Option<Candidate>, Error> {
-        let mut all = all.into_iter();
-        // Each has the reductions of those behind it, too.
-        let mut combined = Vec::from_iter(all.next());
-        for (wanted, _) in all {
-            let mut next = self.untried(&combined[0].1.scenario, rate).into_iter();
-            combined.splice(..0, next.find(|(it, _)| it.is_still(&wanted)));
-        }
-        let (attempts, mut all): (Vec<_>, Vec<_>) = combined.into_iter().unzip();
-        let (most, deadline) = (self.shrink.runs, self.deadline(REDUCING));
-        self.runs.run(&mut all, Until::OneIsGood, Some(deadline), |it| it.verdict(rate, most))?;
-        let best = all.iter().position(|it| it.is_good == Some(true)).unwrap_or(all.len());
-        for attempt in attempts[best..].iter().rev() {
-            self.say("kept", all[best].trials, attempt);
-        }
-        if let Some(next) = best.checked_sub(1).filter(|it| all[*it].is_good == Some(false)) {
-            self.undo(attempts[next].clone(), all[next].trials);
-        }
-        Ok(all.into_iter().nth(best))
-    }
-
-    fn undo(&mut self, attempt: Attempt, trials: Trials) {
-        self.say("undone", trials, &attempt);
-        self.undone.insert(attempt);
-    }
-
-    fn say(&mut self, word: &str, Trials { runs, violated, .. }: Trials, attempt: &Attempt) {
-        self.runs.status.say(&format!("{word:6}  {violated} of {runs}  {}", attempt.what));
-    }
-
-    /// The smaller scenarios whose reductions were not undone before.
-    fn untried(&self, best: &EditableScenario, rate: f64) -> Vec<Reduced> {
-        let (mut all, mut texts) = (reductions::all(best, &self.symptom.check), HashSet::new());
-        // A cluster that is slow without a fault may only have a busy host.
-        let needs_fault = self.symptom.is_about_time() && best.actions().next().is_some();
-        all.retain(|(_, it)| {
-            texts.insert(it.file(None)) && (!needs_fault || it.actions().next().is_some())
-        });
-        let (names, scenarios): (Vec<_>, Vec<_>) = all.into_iter().unzip();
-        let attempts = names.iter().enumerate().map(|(i, what)| {
-            let alike = |some: &[String]| some.iter().filter(|it| *it == what).count();
-            Attempt {
-                what: what.clone(),
-                before: alike(&names[..i]),
-                after: alike(&names[i + 1..]),
-            }
-        });
-        let all = scenarios.into_iter().map(|it| Candidate::new(it.with_rounds(rounds_for(rate))));
-        attempts.zip(all).filter(|(it, _)| !self.undone.contains(it)).collect()
     }
 
     /// Measures the last scenario in new runs. If its rate has fallen, it gets more rounds, and if
@@ -329,7 +269,7 @@ impl Search<'_> {
         let (mut best, mut has_more_rounds) = (None::<Candidate>, false);
         while let Some(scenario) = kept.last().cloned() {
             let mut candidate = [Candidate::new(scenario.clone())];
-            self.runs.run(&mut candidate, Until::OneIsGood, Some(self.deadline(1.0)), |_| None)?;
+            self.runs.run(&mut candidate, Some(self.deadline(1.0)), |_| None)?;
             let [candidate] = candidate;
             let (trials, is_whole) = (candidate.trials, candidate.trials.runs == self.shrink.runs);
             let is_best = best.as_ref().is_none_or(|it| trials.violated > it.trials.violated);
@@ -357,19 +297,26 @@ impl Search<'_> {
     }
 }
 
-/// A reduction, and how many with the same description are listed before and after it.
-#[derive(Clone, PartialEq, Eq, Hash)]
-struct Attempt {
-    what: String,
-    before: usize,
-    after: usize,
-}
+/// The description of a reduction, and which of how many with that description it is.
+type Attempt = (String, usize, usize);
 
-impl Attempt {
-    /// Whether it is that one, now that reductions before it were made.
-    fn is_still(&self, other: &Self) -> bool {
-        (&self.what, self.after) == (&other.what, other.after)
-    }
+/// The smaller scenarios whose reductions were not `undone` before.
+fn untried(
+    best: &EditableScenario,
+    symptom: &Symptom,
+    undone: &HashSet<Attempt>,
+) -> Vec<(Attempt, EditableScenario)> {
+    let (mut all, mut texts) = (reductions::all(best, &symptom.check), HashSet::new());
+    // A cluster that is slow without a fault may only have a busy host.
+    let needs_fault = symptom.is_about_time() && best.actions().next().is_some();
+    all.retain(|(_, it)| {
+        texts.insert(it.file(None)) && (!needs_fault || it.actions().next().is_some())
+    });
+    let attempt = |(i, (what, scenario)): (usize, &(String, EditableScenario))| {
+        let alike =
+            |some: &[(String, EditableScenario)]| some.iter().filter(|it| it.0 == *what).count();
+        let attempt = (what.clone(), alike(&all[..i]), alike(&all));
+        (!undone.contains(&attempt)).then(|| (attempt, scenario.clone()))
+    };
+    all.iter().enumerate().filter_map(attempt).collect()
 }
-
-type Reduced = (Attempt, Candidate);

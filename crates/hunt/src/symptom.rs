@@ -41,10 +41,19 @@ impl Symptom {
     /// do, and a node that has exited explains why the cluster is stuck.
     pub(super) fn all(summary: &Summary) -> Vec<Self> {
         let start = summary.timeline.rules_start_ns.unwrap_or_default() as f64 / 1e9;
-        let alarms = summary.network.wire.iter().flat_map(|wire| &wire.alarms);
         let invariants = CheckName::Invariants.word();
         let finding = violated(summary).find(|it| it.check == invariants);
-        let of_wire = alarms.filter(|_| finding.is_some()).map(|alarm| Self {
+        let wire = summary.network.wire.iter().filter(|_| finding.is_some());
+        let mut alarms: Vec<_> = wire.flat_map(|wire| &wire.alarms).collect();
+        // The finding is about the first alarm, and also names what all of them rest on.
+        let first = finding.zip(alarms.first());
+        let caveat = first.and_then(|(it, alarm)| it.detail.strip_prefix(&alarm.said));
+        // If one message breaks both a rule for a node and a guarantee, the rule is the cause.
+        alarms.sort_by(|a, b| {
+            let [one, other] = [a, b].map(|it| !it.invariant.needs_all_messages());
+            a.at_s.total_cmp(&b.at_s).then(one.cmp(&other))
+        });
+        let of_wire = alarms.into_iter().map(|alarm| Self {
             name: alarm.invariant.word().into(),
             check: invariants.into(),
             detail: alarm.said.clone(),
@@ -53,9 +62,8 @@ impl Symptom {
             ),
         });
         let mut all: Vec<Self> = of_wire.collect();
-        // The finding is about the first alarm, and also names what that rests on.
-        if let Some((first, finding)) = all.first_mut().zip(finding) {
-            first.detail.clone_from(&finding.detail);
+        if let Some((first, caveat)) = all.first_mut().zip(caveat) {
+            first.detail += caveat;
         }
         let has_alarms = !all.is_empty();
         let others = violated(summary).filter(|it| !has_alarms || it.check != invariants);

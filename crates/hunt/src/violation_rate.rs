@@ -45,21 +45,16 @@ impl Trials {
     }
 
     /// Whether their chance is still `rate`; `None` if more trials are needed.
-    fn decide(&self, rate: f64) -> Option<bool> {
+    pub(super) fn decide(&self, rate: f64) -> Option<bool> {
         let evidence = self.evidence(rate);
         (evidence >= KEEP || evidence <= REJECT).then_some(evidence > 0.0)
     }
 
     /// Whether the scenario is kept when no more runs are made. If the test has not decided, a
     /// lower rate will do as long as four runs in five show the violation.
-    fn is_kept(&self, rate: f64) -> bool {
+    pub(super) fn is_kept(&self, rate: f64) -> bool {
         let is_likely = self.evidence(rate) > 0.0 || 5 * self.violated >= 4 * self.runs;
         self.violated > 0 && self.decide(rate).unwrap_or(is_likely)
-    }
-
-    /// Whether the scenario is kept, if that is decided or it has had its `runs_max`.
-    pub(super) fn verdict(&self, rate: f64, runs_max: u64) -> Option<bool> {
-        self.decide(rate).or((self.runs == runs_max).then(|| self.is_kept(rate)))
     }
 
     /// Whether at least three runs in five were violated.

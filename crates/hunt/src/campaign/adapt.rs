@@ -10,6 +10,7 @@ use crate::finds::{self, ViolatingRun};
 use crate::space::Space;
 use crate::state::State;
 use raftq_control::status::Status;
+use std::collections::BTreeSet;
 
 /// A bug that has ended one run in so many keeps the hunt from others.
 const FREQUENT: u64 = 5;
@@ -50,7 +51,13 @@ pub(super) fn adapt(space: &mut Space, state: &mut State, status: &mut Status) {
         let repeated = moves.clone().filter(is_repeated).filter(|_| family.is_empty());
         left_out.extend(repeated.filter(|name| space.spent.insert((*name).clone())).cloned());
         if !left_out.is_empty() {
-            notes.push(format!("to get past `{bug}`, later runs left out {}", left_out.join(", ")));
+            let start = format!("to get past `{bug}`, later runs left out ");
+            let earlier = state.adjustments.iter().find(|it| it.starts_with(&start)).cloned();
+            let mut all: BTreeSet<&str> = left_out.iter().map(String::as_str).collect();
+            all.extend(earlier.iter().flat_map(|it| it[start.len()..].split(", ")));
+            let note = start.clone() + &Vec::from_iter(all).join(", ");
+            state.adjustments.retain(|it| *it == note || !it.starts_with(&start));
+            notes.push(note);
         }
     }
     for note in notes {

@@ -120,7 +120,9 @@ impl Tally {
         let Self { runs, failed, passed, trials, obstacle, .. } = self;
         let reached = format!("{trials} trials in {passed} runs have passed");
         match (self.verdict(), self.needed) {
-            (Verdict::StillThere, _) => format!("it failed in {failed} of {runs} runs"),
+            (Verdict::StillThere, _) => {
+                format!("it failed in {failed} of {} runs with a trial", failed + passed)
+            }
             (Verdict::Fixed, Some(needed)) => format!("{reached}; its rate asks for {needed}"),
             _ if *passed == 0 && *runs > 0 => format!("no trial in {runs} runs: {obstacle}"),
             (_, Some(needed)) => {
