@@ -1,7 +1,7 @@
 //! Two copies of an entry that differ, as short texts for the evidence of `log_matching`.
 
 use crate::wire::Position;
-use crate::wire::described::value::{Format, Value};
+use crate::wire::described::value::Value;
 use crate::wire::recent::KeptEntry;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -57,8 +57,7 @@ type Field = (String, String);
 
 /// The fields of an entry that was kept whole, sorted by name.
 fn fields(kept: &KeptEntry, hide: &Hide) -> Option<Vec<Field>> {
-    let (_, format) = Format::WORDS.into_iter().find(|it| it.1 as u8 == kept.format)?;
-    let entry = format.body(kept.bytes()).filter(|_| kept.bytes().len() == kept.len)?;
+    let entry = kept.format.body(kept.bytes()).filter(|_| kept.bytes().len() == kept.len)?;
     let text = |value: Value<'_>| match value {
         Value::Absent | Value::Default | Value::Null => "null".into(),
         Value::Bool(is) => is.to_string(),

@@ -17,7 +17,7 @@
 //! fit.rs        which paths and values of a description were found
 //! protocol.rs   a decoder with its name and its quirks; invariants.rs: sets of invariants
 //! message.rs    the common message type of all protocols
-//! recent.rs     the content of the latest entries, as evidence
+//! recent.rs     the content of the latest entries, as evidence; format.rs: its format
 //! change.rs     the content of an entry that changes the members
 //! ```
 //!
@@ -31,6 +31,7 @@ pub mod decoder;
 pub mod described;
 pub mod fit;
 mod flow;
+mod format;
 mod framing;
 #[cfg(test)]
 mod framing_tests;

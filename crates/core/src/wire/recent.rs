@@ -3,6 +3,7 @@
 //! Checks compare only hashes. Content leaves the decoding thread only if two hashes differ, and
 //! all memory is reserved at the start.
 
+use super::format::Format;
 use super::message::{Entry, Group, Position};
 use raftq_common::number::to_usize;
 use xxhash_rust::xxh3::xxh3_64;
@@ -18,8 +19,7 @@ pub const PAIRS_MAX: usize = 128;
 #[derive(Clone, Copy, Debug)]
 pub struct KeptEntry {
     pub(crate) entry: Entry,
-    /// The decoder's number for the format of the content.
-    pub(crate) format: u8,
+    pub(crate) format: Format,
     /// The size of the whole content.
     pub(crate) len: usize,
     group: u64,
@@ -58,7 +58,7 @@ impl RecentEntries {
         self.pairs.get(self.taken).inspect(|_| self.taken += 1)
     }
 
-    pub(super) fn see(&mut self, group: &Group, entry: Entry, format: u8, content: &[u8]) {
+    pub(super) fn see(&mut self, group: &Group, entry: Entry, format: Format, content: &[u8]) {
         let group = xxh3_64(group.bytes());
         let place = to_usize(group.wrapping_add(entry.at.index) % ENTRIES_MAX);
         let Some(slot) = self.slots.get_mut(place) else { return };

@@ -358,10 +358,10 @@ impl Interpreter for Mapper {
                 emit(message, entries);
             }
             Found::Entry(group, entry, Value::Nested(format, bytes)) => {
-                recent.see(group, entry, format as u8, bytes);
+                recent.see(group, entry, format, bytes);
             }
             Found::Entry(group, entry, content) => {
-                recent.see(group, entry, Format::Fixed as u8, content.bytes().unwrap_or_default());
+                recent.see(group, entry, Format::Fixed, content.bytes().unwrap_or_default());
             }
             Found::Misread(note) => {
                 *misread += 1;

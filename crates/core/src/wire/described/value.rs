@@ -2,25 +2,13 @@
 
 use super::json;
 use crate::wire::fit::Excerpt;
+pub use crate::wire::format::Format;
 use crate::wire::protocols::msgpack::Values;
 use crate::wire::protocols::protobuf::{self, Fields};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 /// Below this depth, maps are hashed as their bytes.
 const HASHED_DEPTH: u32 = 16;
-
-/// The format of a body.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Format {
-    /// JSON.
-    Json,
-    /// Protocol Buffers.
-    Protobuf,
-    /// `MessagePack`.
-    Msgpack,
-    /// Fields at fixed offsets.
-    Fixed,
-}
 
 impl Format {
     /// All of them, with their words in descriptions.

@@ -11,7 +11,7 @@
 
 use super::conf_change;
 use super::protobuf::{Broken, Fields, Value, varint};
-use crate::wire::described::value::Format;
+use crate::wire::format::Format;
 use crate::wire::message::{Entry, Group, Kind, Member, MemberChanges, Message, Position};
 use crate::wire::recent::RecentEntries;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -99,7 +99,7 @@ pub(crate) fn keep_entries(bytes: &[u8], entries: &[Entry], recent: &mut RecentE
 }
 
 pub(crate) fn keep_entry(entry: Entry, content: &[u8], recent: &mut RecentEntries) {
-    recent.see(&Group::ONLY, entry, Format::Protobuf as u8, content);
+    recent.see(&Group::ONLY, entry, Format::Protobuf, content);
 }
 
 /// Reads the first part of a message whose rest is not available. `None` unless that has its type,

@@ -3,7 +3,7 @@
 use crate::packet::Endpoint;
 use crate::wire::change::{Change, Form, Suffrage, Tag};
 use crate::wire::decoder::KEPT_MAX;
-use crate::wire::described::value::Format;
+use crate::wire::format::Format;
 use crate::wire::message::{Entry, Group, Member, MemberChanges, Position};
 use crate::wire::protocols::msgpack::{Stop, Values};
 use crate::wire::recent::RecentEntries;
@@ -136,7 +136,7 @@ impl Body {
                 && let Some((start, place)) = begun.replace((done, self.listed.len()))
                 && let Some(entry) = self.listed.get(place)
             {
-                recent.see(&Group::ONLY, *entry, Format::Msgpack as u8, &bytes[start..done]);
+                recent.see(&Group::ONLY, *entry, Format::Msgpack, &bytes[start..done]);
             }
             if self.pairs == 0 && self.entries == 0 && self.entry.is_none() {
                 return Read::Whole(done);

@@ -36,7 +36,7 @@ mod tests;
 use crate::wire::decoder::{
     Connection, Decoder, Emit, KEPT_MAX, PendingRequest, Shared, Step, Unframed, Way,
 };
-use crate::wire::described::value::Format;
+use crate::wire::format::Format;
 use crate::wire::message::{Entry, Group, Kind, Message, Position};
 use crate::wire::protocol::{Protocol, Quirks, UsualPorts};
 use line::{Head, Line, NoLine};
@@ -245,7 +245,7 @@ fn append(
         Entry { at, hash }
     });
     if let Some(entry) = entry {
-        known.recent.see(&group, entry, Format::Fixed as u8, &body[APPEND_LEN..]);
+        known.recent.see(&group, entry, Format::Fixed, &body[APPEND_LEN..]);
     }
     (message, entry)
 }
