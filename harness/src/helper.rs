@@ -8,18 +8,29 @@ use crate::process::Launch;
 use crate::{Error, Result};
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, unbounded};
 use raftq_common::process::{self, Signal};
-use raftq_core::rules::host_faults::{Activation, HostFault, Request, Response};
-use std::collections::BTreeMap;
+use raftq_core::rules::host_faults::{Activation, HostFault, Notice, Request, Response};
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
 use std::io::{self, BufRead, BufReader, Write};
 use std::os::fd::OwnedFd;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 /// How long a request may take, besides the timeout of a command.
 const REQUEST_MAX: Duration = Duration::from_secs(60);
+
+/// The rules that hold a file operation of one node now.
+#[derive(Clone, Debug, Default)]
+pub struct Holds(Arc<Mutex<BTreeSet<String>>>);
+
+impl Holds {
+    pub(crate) fn rules(&self) -> MutexGuard<'_, BTreeSet<String>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
 
 /// Dropping it returns when everything is undone, or the time for that is over.
 #[derive(Debug)]
@@ -33,13 +44,14 @@ pub struct Helper {
     limit: Duration,
     /// The timeouts of the active rules that have commands.
     timeouts: BTreeMap<String, Duration>,
+    holds: Holds,
 }
 
 impl Helper {
     /// Starts the helper of a node with this network namespace. Commands get its name and its data
     /// directory.
-    pub fn start(name: &str, data: &Path, net: &Path) -> Result<Self> {
-        Self::start_with(raftq().as_ref(), REQUEST_MAX, name, data, net)
+    pub fn start(name: &str, data: &Path, net: &Path, holds: Holds) -> Result<Self> {
+        Self::start_with(raftq().as_ref(), REQUEST_MAX, name, data, net, holds)
     }
 
     /// Like [`Self::start`], with this binary of raftq, and this time limit for a request.
@@ -49,6 +61,7 @@ impl Helper {
         name: &str,
         data: &Path,
         net: &Path,
+        holds: Holds,
     ) -> Result<Self> {
         let start = || -> io::Result<Self> {
             let [mut serve, mut clean] = [(); 2].map(|()| Command::new(binary));
@@ -61,9 +74,10 @@ impl Helper {
             let ((requests, unsent), (read, responses)) = (unbounded::<String>(), unbounded());
             let thread = || std::thread::Builder::new().name("helper".into());
             thread().spawn(move || unsent.iter().try_for_each(|it| writeln!(input, "{it}")))?;
-            thread().spawn(move || follow(child, &read, clean))?;
+            let noticed = holds.clone();
+            thread().spawn(move || follow(child, &read, &noticed, clean))?;
             let (requests, timeouts) = (Some(requests), BTreeMap::new());
-            Ok(Self { pid, pidfd, requests, responses, limit, timeouts })
+            Ok(Self { pid, pidfd, requests, responses, limit, timeouts, holds })
         };
         start().context(|| format!("starting a helper for {name}"))
     }
@@ -84,7 +98,13 @@ impl Helper {
         let line = serde_json::to_string(request).context(|| "a request".into())?;
         // If the process has ended, that is noticed below.
         let _ = self.requests.as_ref().ok_or_else(ended)?.send(line);
-        match self.responses.recv_timeout(limit) {
+        let response = self.responses.recv_timeout(limit);
+        match request {
+            Request::End(rule) => drop(self.holds.rules().remove(rule)),
+            Request::Release => self.holds.rules().clear(),
+            _ => {}
+        }
+        match response {
             Ok(line) => serde_json::from_str::<Response>(&line)
                 .context(|| "the response of its helper process".into())?
                 .map_err(Error::new),
@@ -141,9 +161,15 @@ impl Drop for Helper {
 
 /// Passes the responses on until the process ends. If it was killed, undoes its changes at once:
 /// its node may be frozen.
-fn follow(mut child: Child, responses: &Sender<String>, mut clean: Command) {
+fn follow(mut child: Child, responses: &Sender<String>, holds: &Holds, mut clean: Command) {
     let output = BufReader::new(child.stdout.take().expect("it is piped"));
-    output.lines().map_while(io::Result::ok).for_each(|line| drop(responses.send(line)));
+    for line in output.lines().map_while(io::Result::ok) {
+        match serde_json::from_str(&line) {
+            Ok(Notice::Held(rule)) => drop(holds.rules().insert(rule)),
+            Err(_) => drop(responses.send(line)),
+        }
+    }
+    holds.rules().clear();
     if !child.wait().is_ok_and(|status| status.success()) {
         // It prints what has failed.
         let _ = clean.status();

@@ -119,8 +119,9 @@ pub(crate) const CONDITIONS: [(&str, Selects); 24] = [
 pub(crate) const CLUSTER_EVENTS: [&str; 4] =
     ["leader_elected", "term_change", "election_started", "first_entry"];
 
-pub(crate) const CLIENT_EVENTS: [&str; 4] =
-    ["write_answered", "write_called", "read_called", "read_answered"];
+/// A held file operation starts rules as a client does.
+pub(crate) const CLIENT_EVENTS: [&str; 5] =
+    ["write_answered", "write_called", "read_called", "read_answered", "disk_held"];
 
 /// The word of an action, such as `cpu` in `{ cpu: 10% }`.
 pub(crate) fn word(action: &str) -> &str {

@@ -13,6 +13,7 @@ mod cluster_processes;
 mod cluster_start;
 mod containers;
 mod failing_runs;
+mod file_points;
 mod fleet;
 mod host_faults;
 mod hunt;

@@ -7,7 +7,7 @@ use std::path::Path;
 use tempfile::TempDir;
 
 /// The example server, as an author has it.
-fn project() -> TempDir {
+pub(crate) fn project() -> TempDir {
     let directory = tempfile::tempdir().expect("a directory");
     for name in ["server.py", "adapter.yaml"] {
         let from = root().join("examples/own-raft").join(name);
@@ -16,7 +16,7 @@ fn project() -> TempDir {
     directory
 }
 
-fn edit(path: &Path, old: &str, new: &str) {
+pub(crate) fn edit(path: &Path, old: &str, new: &str) {
     let text = fs::read_to_string(path).expect("a file");
     assert!(text.contains(old), "{old} is not in\n{text}");
     fs::write(path, text.replace(old, new)).expect("a file");

@@ -18,6 +18,34 @@ pub enum Operation {
     Sync,
     /// Renaming a file or a directory, which is also a write.
     Rename,
+    /// Creating a name, which is also a write.
+    Create,
+    /// Removing a name, which is also a write.
+    Remove,
+    /// Setting the size of a file, which is also a write.
+    Truncate,
+}
+
+impl Operation {
+    /// Its word in rules and in output.
+    #[must_use]
+    pub const fn word(self) -> &'static str {
+        match self {
+            Self::Read => "read",
+            Self::Write => "write",
+            Self::Sync => "sync",
+            Self::Rename => "rename",
+            Self::Create => "create",
+            Self::Remove => "remove",
+            Self::Truncate => "truncate",
+        }
+    }
+
+    /// Whether it changes a file or a directory.
+    #[must_use]
+    pub const fn is_write(self) -> bool {
+        !matches!(self, Self::Read | Self::Sync)
+    }
 }
 
 /// What happens to some operations.
@@ -38,6 +66,13 @@ pub enum Effect {
     Hang,
     /// The first N operations pass. After them all writes and syncs wait, of any file.
     HangAfter(u64),
+    /// One operation waits until the fault ends, and all others pass.
+    Hold {
+        /// Which one, from 1.
+        nth: u64,
+        /// Whether it is carried out first.
+        is_after: bool,
+    },
     /// It takes longer.
     Slow {
         /// The mean delay.

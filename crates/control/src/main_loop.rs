@@ -20,6 +20,8 @@ use raftq_common::{Error, clock};
 use raftq_controller::{Ending, Input, Mode, phases};
 use raftq_core::engine::{Edge, Prepared, SeenTransition, Silenced};
 use raftq_core::observe::Transition;
+use raftq_core::packet::NodeId;
+use raftq_core::rules::table::Event::DiskHeld;
 use raftq_datapath::mailbox::{Order, Report};
 use raftq_kernel::poll::{self, Poller};
 use raftq_kernel::process::heartbeat::priority::RaisedPriority;
@@ -33,6 +35,9 @@ use std::os::fd::AsFd;
 
 /// How often everything is checked that sends no event.
 const TICK: Nanos = Nanos::from_millis(100);
+
+/// How often it looks for a held file operation, while a rule waits for one.
+const DISK_POLL: Nanos = Nanos::from_millis(5);
 
 /// The shortest wait, and how often results of jobs are looked for.
 const STEP: Nanos = Nanos::from_millis(1);
@@ -99,6 +104,7 @@ impl<'a> Control<'a> {
                 return Ok(ending);
             }
             let tick = if self.cx.attached.is_expecting() { LOOK_EVERY } else { TICK };
+            let tick = if self.awaits_disk() { tick.min(DISK_POLL) } else { tick };
             let due = self.next_due().map_or(tick, |at| at.saturating_sub(clock::now_ns()));
             wait = due.min(tick).max(STEP);
         }
@@ -152,10 +158,25 @@ impl<'a> Control<'a> {
         orders.try_for_each(|order| self.cx.attached.order(order))
     }
 
+    fn awaits_disk(&self) -> bool {
+        self.rules.controller.awaited_events().any(|event| event == DiskHeld)
+    }
+
+    /// The event repeats while the operation is held, so a step that begins later cannot miss it.
+    fn forward_held_node(&mut self) -> Result<(), Error> {
+        let is_due = self.awaits_disk() && !self.rules.controller.is_changing_hosts();
+        let host = self.cx.run.host.as_ref().filter(|_| is_due);
+        let held = host.and_then(|it| it.host.held_nodes()?.first().copied());
+        let Some(node) = held.map(NodeId::at) else { return Ok(()) };
+        self.rules.handle(&mut self.cx, Input::HeldAt(node));
+        self.cx.attached.order(Order::Called(DiskHeld, node))
+    }
+
     /// Takes in what the clients, the verdict loop, the nodes and the observer have seen.
     fn read_events(&mut self) -> Result<(), Error> {
         self.forward_client_events()?;
         self.read_reports();
+        self.forward_held_node()?;
         if let Some(node) = self.asked_roles.follow(&mut self.cx)? {
             self.rules.handle(&mut self.cx, Input::EventAt(node));
         }

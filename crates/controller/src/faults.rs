@@ -105,7 +105,7 @@ impl Controller {
         record.agenda.last_fault = Some(record.placed().map_or(at, |it| it.began.max(at)));
         // It stays active in the engine, where the next event of a client would not count.
         record.agenda.needs_rearming |=
-            record.spec.on().is_some_and(|on| on.event.is_of_client() && !on.fires);
+            record.spec.on().is_some_and(|on| on.event.is_of_harness() && !on.fires);
         let activation = Activation::new(at, Target::Nodes, cause, plan);
         let serial = record.begin(Activation { nodes, isolated: nodes, ..activation });
         self.inject(id, serial, at, by);
@@ -113,7 +113,7 @@ impl Controller {
 
     /// Whether an earlier activation of a rule keeps it from starting one on these nodes.
     pub(super) fn is_occupied(&self, record: &Record, nodes: NodeBits) -> bool {
-        let on = record.spec.on().filter(|on| !on.event.is_of_client());
+        let on = record.spec.on().filter(|on| !on.event.is_of_harness());
         let is_instant = record.fault().action.undone_by().is_none();
         let may_overlap = on.is_some_and(|on| on.times.is_some() || is_instant);
         let mut earlier =

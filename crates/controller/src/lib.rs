@@ -146,6 +146,7 @@ impl Controller {
             Input::Silenced(silenced) => self.silenced(&silenced),
             Input::SilenceOver(fault, node, at) => self.silence_over(fault, node, at),
             Input::Reached(reached) => self.steps.reached(reached),
+            Input::HeldAt(node) => self.steps.held_node = Some(node),
             Input::EventAt(node) => self.steps.event_at(node),
             Input::Violated => self.stop_steps("an invariant is violated"),
             Input::JobDone { job, result, loss } => self.job_done(&job, result, loss),

@@ -115,6 +115,8 @@ pub enum Input<'a> {
     Reached(Reached),
     /// An event of Raft has happened at this node.
     EventAt(NodeId),
+    /// This node waits in a file operation that a rule holds.
+    HeldAt(NodeId),
     /// An invariant is violated.
     Violated,
     /// A job has finished.

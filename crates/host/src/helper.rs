@@ -107,7 +107,7 @@ impl NodeHost for Helper {
         self.disk()?.disturb(rule, fault, seed)
     }
 
-    fn heal_io(&mut self, rule: &str) -> Result<u64> {
+    fn heal_io(&mut self, rule: &str) -> Result<Remark> {
         Ok(self.disk()?.faults.end(rule))
     }
 

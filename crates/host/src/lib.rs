@@ -31,7 +31,7 @@ mod undo;
 
 use nix::sys::signal::{SigSet, Signal};
 use raftq_common::error::{Context, Error, Result};
-use raftq_core::rules::host_faults::Response;
+use raftq_core::rules::host_faults::{Notice, Response};
 use raftq_kernel::recovery::undo::{Change, Content, Recorded};
 use std::io::{self, Write};
 use std::path::PathBuf;
@@ -111,6 +111,10 @@ fn respond(result: Result<Option<String>>) {
     let response: Response = result.map_err(|e| e.to_string());
     // If raftq is gone, so is the input.
     let _ = writeln!(io::stdout(), "{}", serde_json::json!(response));
+}
+
+fn notify(notice: &Notice) {
+    let _ = writeln!(io::stdout(), "{}", serde_json::json!(notice));
 }
 
 /// Records a change before it is made.

@@ -12,6 +12,7 @@ use raftq_controller::job::may_end_node;
 use raftq_core::packet::NodeId;
 use raftq_core::rules::Table;
 use raftq_core::rules::host_faults::Needs;
+use raftq_core::rules::table::Event::DiskHeld;
 use raftq_core::rules::table::steps::{Step, Wait};
 use raftq_core::rules::table::{Fault, Node, ProcessAction};
 use std::collections::BTreeSet;
@@ -28,8 +29,14 @@ pub(super) fn check(table: &Table, hosted: Option<(&Host, Reach)>) -> Result<(),
     if let Some(Host { steady: Some(steady), allows, .. }) = host {
         steady.admit(table, *allows)?;
     }
+    let awaits_disk = table.rules.iter().any(|it| it.on.is_some_and(|on| on.event == DiskHeld))
+        || table.steps.all.iter().any(|it| matches!(it.wait, Some(Wait::Event(_, DiskHeld))));
+    if awaits_disk && host.and_then(Host::held_nodes).is_none() {
+        let why = "`disk_held` needs nodes that raftq has started on this host";
+        return Err(Error::with_hint(why, "use `raftq run` without --fleet or a running cluster"));
+    }
     let hint = "write a scenario, and let `raftq run` drive the clients";
-    let rule = table.rules.iter().find(|rule| rule.on.is_some_and(|on| on.event.is_of_client()));
+    let rule = table.rules.iter().find(|rule| rule.on.is_some_and(|on| on.event.is_of_harness()));
     if let Some(rule) = rule.filter(|_| host.and_then(Host::calls).is_none()) {
         let why =
             format!("the rule `{}` waits for a client, and raftq sees only its own", rule.name);

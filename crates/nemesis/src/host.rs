@@ -222,6 +222,16 @@ impl Host {
         self.calls.as_deref()
     }
 
+    /// The nodes that wait in a file operation which a rule holds. `None` if that is not known.
+    #[must_use]
+    pub fn held_nodes(&self) -> Option<Vec<usize>> {
+        match &self.simulated {
+            // A simulation reports the event like one of a client.
+            Some(_) => self.calls().map(|_| Vec::new()),
+            None => self.cluster.as_ref()?.held_nodes(),
+        }
+    }
+
     /// Gives up everything that is still under way.
     pub fn give_up(&self) {
         self.cluster.iter().for_each(|cluster| cluster.give_up());

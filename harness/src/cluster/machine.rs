@@ -4,7 +4,7 @@ use super::log_files;
 use crate::Result;
 use crate::adapter::{Adapter, Joining, NodePlace, Program, raftq};
 use crate::error::Context;
-use crate::helper::Helper;
+use crate::helper::{Helper, Holds};
 use crate::netns::Namespace;
 use crate::process::Launch;
 use crate::process_tree::ProcessTree;
@@ -83,6 +83,7 @@ pub struct LocalNode {
     /// Started for its disk, or for the first fault of its host.
     helper: Option<Helper>,
     is_formatted: bool,
+    pub(super) holds: Holds,
 }
 
 impl LocalNode {
@@ -98,6 +99,7 @@ impl LocalNode {
             exit: None,
             helper: None,
             is_formatted: false,
+            holds: Holds::default(),
         }
     }
 
@@ -107,7 +109,7 @@ impl LocalNode {
         }
         let NodePlace { name, data, netns, .. } = &self.places[self.node];
         let net = netns.clone().unwrap_or_else(|| Namespace::own().path());
-        self.helper.insert(Helper::start(name, data, &net)?).ask(request)
+        self.helper.insert(Helper::start(name, data, &net, self.holds.clone())?).ask(request)
     }
 
     /// Lets the node's processes end. Returns a remark on the OOM killer.

@@ -34,6 +34,7 @@ mod start_errors;
 use crate::adapter::{Adapter, NodePlace, Program};
 use crate::clock::{Deadline, interrupted, now, wait_for};
 use crate::error::Context as _;
+use crate::helper::Holds;
 use crate::netns::Namespace;
 use crate::owner::Scratch;
 use crate::starvation::Watch;
@@ -91,6 +92,8 @@ pub struct Cluster {
     /// Whether the nodes ran already.
     is_adopted: bool,
     given_up: AtomicBool,
+    /// For each node, if raftq has started them on this host.
+    holds: Option<Vec<Holds>>,
     places: Vec<NodePlace>,
     adapter: Adapter,
     host: Watch,
@@ -114,10 +117,15 @@ impl Cluster {
             if adapter.needs_localhost() { Topology::Loopback } else { options.topology };
         let net = Net::new(topology, options.nodes + usize::from(loads_apart))?;
         let adapter = &adapter.clone().with_workdir(&options.directory.join("node-files"))?;
-        let here = |places: &[NodePlace], i| -> Result<Box<dyn Machine>> {
-            Ok(Box::new(LocalNode::new(adapter, places, i)))
+        let holds: Vec<_> = (0..options.nodes).map(|_| Holds::default()).collect();
+        let here = |places: &[NodePlace], i: usize| -> Result<Box<dyn Machine>> {
+            let mut node = LocalNode::new(adapter, places, i);
+            node.holds = holds[i].clone();
+            Ok(Box::new(node))
         };
-        Self::prepare_in(net, &here, adapter, options)
+        let mut cluster = Self::prepare_in(net, &here, adapter, options)?;
+        cluster.holds = Some(holds);
+        Ok(cluster)
     }
 
     /// The same on other hosts. `hosts` has the address and the data directory of each node.
@@ -145,6 +153,12 @@ impl Cluster {
         cluster.host.follow_nodes(cluster.nodes.len(), move |i| pids(i).unwrap_or_default())?;
         (0..cluster.size()).try_for_each(|i| cluster.node(i).adopt())?;
         Ok(cluster)
+    }
+
+    /// The nodes that wait in a file operation which a rule holds. `None` if that is not known.
+    pub fn held_nodes(&self) -> Option<Vec<usize>> {
+        let all = self.holds.as_ref()?;
+        Some((0..all.len()).filter(|node| !all[*node].rules().is_empty()).collect())
     }
 
     fn prepare_in(
@@ -199,6 +213,7 @@ impl Cluster {
             deaths,
             membership: places.iter().map(|_| AtomicBool::new(true)).collect(),
             is_adopted: false,
+            holds: None,
             given_up,
             places,
             adapter,

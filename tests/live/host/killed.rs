@@ -8,7 +8,7 @@ use raftq_common::process::{self, Stat};
 use raftq_core::rules::host_faults::Request;
 use raftq_harness::adapter::{Adapter, Joining, NodePlace};
 use raftq_harness::cluster::{LocalNode, Machine, NodeAction};
-use raftq_harness::helper::Helper;
+use raftq_harness::helper::{Helper, Holds};
 use raftq_harness::owner::Scratch;
 use raftq_testkit::network::{Family, Net, Raftq, Shape};
 use std::fs::{self, Permissions};
@@ -141,7 +141,8 @@ fn a_stuck_helper_is_killed_and_its_node_is_thawed() {
     let mut host = Host::new(None);
     let (before, limit) = (host.state(), Duration::from_secs(3));
     let net = Path::new("/proc/self/ns/net");
-    let mut helper = Helper::start_with(RAFTQ.as_ref(), limit, "n1", net, net).expect("it starts");
+    let mut helper = Helper::start_with(RAFTQ.as_ref(), limit, "n1", net, net, Holds::default())
+        .expect("it starts");
     helper.ask(&Request::Adopt(vec![host.node.0.id()])).expect("it is adopted");
     helper.ask(&begin("frozen", FREEZE, 1)).expect("it is frozen");
     assert_ne!(host.state(), before);
@@ -153,7 +154,8 @@ fn a_stuck_helper_is_killed_and_its_node_is_thawed() {
     assert_eq!(host.node.ask("1"), 1);
 
     // This one stops while it ends.
-    let mut helper = Helper::start_with(RAFTQ.as_ref(), limit, "n1", net, net).expect("it starts");
+    let mut helper = Helper::start_with(RAFTQ.as_ref(), limit, "n1", net, net, Holds::default())
+        .expect("it starts");
     helper.ask(&Request::Adopt(vec![host.node.0.id()])).expect("it is adopted");
     helper.ask(&begin("last", FREEZE, 1)).expect("it is frozen");
     let stops = "{ command: 'echo $PPID > FILE', timeout: 1s,

@@ -4,6 +4,7 @@
 mod cgroups;
 mod clocks;
 mod disks;
+mod holds;
 mod killed;
 mod limits;
 mod power;

@@ -38,7 +38,10 @@ fn the_generator_knows_the_whole_schema() {
         (of("PhaseEntry"), under("phases")),
         (of("Action"), actions.map(parse).collect()),
         (of("Where"), CONDITIONS.iter().map(|it| parse(it.0)).collect()),
-        (&of("RuleEntry")["properties"]["on"], [CLUSTER_EVENTS, CLIENT_EVENTS].concat().into()),
+        (
+            &of("RuleEntry")["properties"]["on"],
+            [&CLUSTER_EVENTS[..], &CLIENT_EVENTS].concat().into(),
+        ),
     ] {
         assert_eq!(allowed(schema), used(&generated), "extend the generator and the model");
     }

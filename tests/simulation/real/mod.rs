@@ -88,7 +88,7 @@ fn short_script(seed: u64) -> Option<Script> {
     let text = script.to_string();
     if UNSUPPORTED
         .iter()
-        .chain(&["write_", "read_", "command", "cpu", "clock", "memory", "files"])
+        .chain(&["write_", "read_", "disk_", "command", "cpu", "clock", "memory", "files"])
         .any(|word| text.contains(word))
         || !script.inputs.iter().any(|it| changes(&it.1))
     {

@@ -211,6 +211,7 @@ impl World {
                     Event::WriteAnswered,
                     Event::ReadCalled,
                     Event::ReadAnswered,
+                    Event::DiskHeld,
                 ];
                 let event = all.into_iter().find(|it| it.word() == word).expect("an event");
                 if let Some(calls) = self.host.upgrade().as_deref().and_then(Host::calls) {

@@ -15,6 +15,7 @@ use super::{Controller, Effect, Ending, WAITING_MAX};
 use raftq_common::time::Nanos;
 use raftq_core::packet::{LinkId, NodeId};
 use raftq_core::rules::Table;
+use raftq_core::rules::host_faults::HostFault;
 use raftq_core::rules::table::binding::Bound;
 use raftq_core::rules::table::steps::{Act, Bindings, Step, Wait};
 use raftq_core::rules::table::{Event, NodeBits, ProcessAction, ResolvedSides};
@@ -40,6 +41,8 @@ pub(super) struct Sequence {
     /// The last leader that was known, and the node of the last event.
     leader: Option<NodeId>,
     event_node: Option<NodeId>,
+    /// The last node whose file operation was held.
+    pub(super) held_node: Option<NodeId>,
     /// The steps whose rules and faults are in force.
     open: Vec<usize>,
     /// The last step that has waited.
@@ -65,6 +68,7 @@ impl Sequence {
             named: vec![0; file.steps.names.len()],
             leader: None,
             event_node: None,
+            held_node: None,
             open: Vec::new(),
             last_wait: None,
             has_removed: false,
@@ -137,7 +141,13 @@ impl Controller {
 
     /// Whether all activations that have started apply to packets and hosts.
     fn is_in_force(&self) -> bool {
-        self.tables.are_adopted() && !self.is_isolating() && !self.jobs.iter().any(changes_host)
+        self.tables.are_adopted() && !self.is_isolating() && !self.is_changing_hosts()
+    }
+
+    /// Whether a fault of a disk, a clock or a limit has not yet begun on all its nodes.
+    #[must_use]
+    pub fn is_changing_hosts(&self) -> bool {
+        self.jobs.iter().any(changes_host)
     }
 
     /// Leaves out the remaining steps. Unless something is violated, the run is undecided then.
@@ -237,7 +247,10 @@ impl Controller {
         let fault = self.records[id].fault();
         let revives = matches!(fault.action, Start | Resume | Add | AddLearner | Promote);
         self.steps.has_removed |= fault.action == Remove && via.is_some();
-        let nodes = if revives || via.is_some() { nodes } else { nodes & !self.nodes_out() };
+        // A hold may be meant for the next start.
+        let is_hold = fault.host.as_ref().is_some_and(HostFault::is_hold);
+        let nodes =
+            if revives || is_hold || via.is_some() { nodes } else { nodes & !self.nodes_out() };
         // The window is another one if the adapter does not offer the action.
         if nodes == 0 || !fault.window.by_switch() {
             return false;

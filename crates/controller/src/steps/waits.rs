@@ -6,6 +6,7 @@ use crate::{Controller, Effect, WAITING_MAX};
 use raftq_common::time::Nanos;
 use raftq_core::engine::{Edge, Reached};
 use raftq_core::rules::Table;
+use raftq_core::rules::table::Event::DiskHeld;
 use raftq_core::rules::table::affected::Links;
 use raftq_core::rules::table::steps::{Act, Step, Wait};
 use raftq_core::rules::table::{NodeBits, ProcessAction};
@@ -88,7 +89,10 @@ impl Sequence {
             && let Wait::Event(rule, event) = waiting.wait
             && rule == usize::from(edge.rule)
         {
-            let sender = self.event_node.filter(|_| !event.is_of_client());
+            let sender = match event {
+                DiskHeld => self.held_node,
+                _ => self.event_node.filter(|_| !event.is_of_harness()),
+            };
             waiting.reached = Some((edge.at, [sender.map_or(0, |node| 1 << node.0), 0]));
         }
     }

@@ -200,7 +200,7 @@ impl Special {
         }
         // Clients call all the time: the rule would never end.
         let is_active = !on.fires && self.planned.is_some_and(|planned| t < planned.end);
-        if is_active && on.event.is_of_client() {
+        if is_active && on.event.is_of_harness() {
             return None;
         }
         let all = all_nodes(self.all);

@@ -1,15 +1,17 @@
 //! The faults of the FUSE layer: each operation passes them before it is carried out.
 
 use super::files::matches;
-use crate::lock;
+use super::last_operations::LastOperations;
+use crate::{lock, notify};
 use fastrand::Rng;
 use nix::errno::Errno;
 use raftq_common::clock::now;
 use raftq_common::host_fault::{Effect, IoFault, Operation};
+use raftq_core::rules::host_faults::{Notice, Remark};
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Condvar, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -30,8 +32,9 @@ struct Active {
     fault: IoFault,
     rng: Rng,
     hits: u64,
-    /// The operations that have passed before a hang.
+    /// The operations that have passed before a hang, or have counted for a hold.
     passed: u64,
+    last: LastOperations,
     /// With a rate: when the operations so far are through.
     busy_until: Duration,
 }
@@ -41,27 +44,42 @@ pub(super) struct Fate {
     operation: Operation,
     /// By the names of their rules.
     delays: Vec<(String, Duration)>,
+    /// The rules that hold it, and whether they do so after it is carried out.
+    holds: Vec<(String, bool)>,
     fails: bool,
+    /// Whether the kernel writes mapped pages, which the node has changed earlier.
+    pub(super) is_write_back: bool,
 }
 
 impl Fate {
     pub(super) fn is_delayed(&self) -> bool {
-        !self.delays.is_empty()
+        !self.delays.is_empty() || !self.holds.is_empty()
     }
 }
 
 impl Faults {
     pub(super) fn begin(&self, rule: &str, fault: &IoFault, seed: u64) {
         let rng = Rng::with_seed(seed);
-        let active = Active { fault: fault.clone(), rng, hits: 0, passed: 0, busy_until: now() };
+        let active = Active {
+            fault: fault.clone(),
+            rng,
+            hits: 0,
+            passed: 0,
+            last: LastOperations::default(),
+            busy_until: now(),
+        };
         lock(&self.state).active.insert(rule.to_owned(), active);
     }
 
-    /// Returns how many operations it has affected.
-    pub(crate) fn end(&self, rule: &str) -> u64 {
+    /// Returns what it has affected, if anything.
+    pub(crate) fn end(&self, rule: &str) -> Remark {
         let ended = lock(&self.state).active.remove(rule);
         self.changed.notify_all();
-        ended.map_or(0, |active| active.hits)
+        let Active { fault, hits, last, .. } = ended.filter(|it| it.hits > 0)?;
+        Some(match fault.effect {
+            Effect::Hold { .. } => format!("it held the last of: {last}"),
+            _ => format!("operations affected: {hits}"),
+        })
     }
 
     pub(crate) fn set_released(&self, is_released: bool) {
@@ -83,12 +101,13 @@ impl Faults {
         path: impl FnOnce() -> PathBuf,
     ) -> Fate {
         let (mut state, path) = (lock(&self.state), LazyCell::new(path));
-        let (mut delays, mut fails) = (Vec::new(), false);
+        let (mut delays, mut holds, mut fails) = (Vec::new(), Vec::new(), false);
+        let is_released = state.is_released;
         for (rule, active) in &mut state.active {
             let IoFault { of, files, effect } = &active.fault;
             let is_named = || {
                 (of.contains(&operation)
-                    || (operation == Operation::Rename && of.contains(&Operation::Write)))
+                    || (operation.is_write() && of.contains(&Operation::Write)))
                     && files.as_ref().is_none_or(|it| matches(it, &path))
             };
             let is_hit = match *effect {
@@ -97,6 +116,14 @@ impl Faults {
                     false
                 }
                 Effect::HangAfter(_) => operation != Operation::Read,
+                Effect::Hold { .. } if active.hits > 0 || is_released => false,
+                Effect::Hold { nth, .. } => {
+                    let path = if path.as_os_str().is_empty() { Path::new(".") } else { &path };
+                    active.last.add(operation, path);
+                    let is_file = files.as_ref().is_none_or(|it| matches(it, path));
+                    active.passed += u64::from(of.contains(&operation) && is_file);
+                    active.passed == nth
+                }
                 _ => is_named(),
             };
             if !is_hit {
@@ -106,6 +133,7 @@ impl Faults {
                 Effect::Error(times) if active.hits >= times => continue,
                 Effect::Error(_) => fails = true,
                 Effect::Hang | Effect::HangAfter(_) => delays.push((rule.clone(), Duration::MAX)),
+                Effect::Hold { is_after, .. } => holds.push((rule.clone(), is_after)),
                 Effect::Slow { by, jitter, rate } => {
                     let drawn =
                         (by + jitter.mul_f64(2.0 * active.rng.f64())).saturating_sub(jitter);
@@ -117,26 +145,51 @@ impl Faults {
             }
             active.hits += 1;
         }
-        Fate { operation, delays, fails }
+        Fate { operation, delays, holds, fails, is_write_back: false }
     }
 
     /// Returns when an operation may be carried out. Fails with EIO, or with EINTR if the node is
     /// killed while it waits.
-    pub(super) fn wait(&self, Fate { operation, delays, fails }: Fate) -> io::Result<()> {
-        let mut state = lock(&self.state);
-        for (rule, delay) in delays {
-            let lasts = |state: &mut State| !state.is_released && state.active.contains_key(&rule);
-            state = self
-                .changed
-                .wait_timeout_while(state, delay, lasts)
-                .unwrap_or_else(PoisonError::into_inner)
-                .0;
-            // What a killed node has changed in mapped memory is still written, as without a layer.
-            if state.is_released && operation != Operation::Write {
-                return Err(Errno::EINTR.into());
-            }
+    pub(super) fn wait(&self, fate: &Fate) -> io::Result<()> {
+        let is_dropped =
+            matches!(fate.operation, Operation::Read | Operation::Sync | Operation::Rename);
+        // What a killed node has changed in mapped memory is still written, as without a layer.
+        if (fate.delays.iter().any(|(rule, delay)| self.is_killed_within(rule, *delay))
+            && is_dropped)
+            || (self.is_killed_in_hold(fate, false) && !fate.is_write_back)
+        {
+            return Err(Errno::EINTR.into());
         }
-        if fails { Err(Errno::EIO.into()) } else { Ok(()) }
+        if fate.fails { Err(Errno::EIO.into()) } else { Ok(()) }
+    }
+
+    /// Returns when the node may learn the result of an operation.
+    pub(super) fn wait_after(&self, fate: &Fate) {
+        self.is_killed_in_hold(fate, true);
+    }
+
+    fn is_killed_in_hold(&self, fate: &Fate, is_after: bool) -> bool {
+        fate.holds.iter().filter(|it| it.1 == is_after).any(|(rule, _)| {
+            // Under the lock, so that the notice precedes the response that ends the hold.
+            let state = lock(&self.state);
+            if state.lasts(rule) {
+                notify(&Notice::Held(rule.clone()));
+            }
+            drop(state);
+            self.is_killed_within(rule, Duration::MAX)
+        })
+    }
+
+    /// Waits for that time, or until the rule ends or the node is killed.
+    fn is_killed_within(&self, rule: &str, delay: Duration) -> bool {
+        let waited = self.changed.wait_timeout_while(lock(&self.state), delay, |it| it.lasts(rule));
+        waited.unwrap_or_else(PoisonError::into_inner).0.is_released
+    }
+}
+
+impl State {
+    fn lasts(&self, rule: &str) -> bool {
+        !self.is_released && self.active.contains_key(rule)
     }
 }
 
@@ -165,7 +218,7 @@ mod tests {
         let failed = ["a.db", "log/a.wal", "b.wal", "b.wal"].map(|path| sync(&faults, path).fails);
         assert_eq!(failed, [false, true, true, false]);
         assert!(!faults.may_sync_fail());
-        assert_eq!(faults.end("it"), 2);
+        assert_eq!(faults.end("it").as_deref(), Some("operations affected: 2"));
     }
 
     #[test]
@@ -194,11 +247,11 @@ mod tests {
             let fate = sync(&faults, "a.wal");
             assert!(fate.is_delayed());
             std::thread::scope(|scope| {
-                let waiting = scope.spawn(|| faults.wait(fate).map_err(|e| e.kind()));
+                let waiting = scope.spawn(|| faults.wait(&fate).map_err(|e| e.kind()));
                 if is_killed {
                     faults.set_released(true);
                 } else {
-                    assert_eq!(faults.end("it"), 1);
+                    assert_eq!(faults.end("it").as_deref(), Some("operations affected: 1"));
                 }
                 let expected = if is_killed { Err(io::ErrorKind::Interrupted) } else { Ok(()) };
                 assert_eq!(waiting.join().expect("it ends"), expected);

@@ -5,6 +5,7 @@ use super::cache::Cache;
 use super::faults::Faults;
 use super::files::identity;
 use super::inodes::{Inodes, attributes};
+use super::names::Entry;
 use super::passthrough::{Backend, CHANGE};
 use super::{nameless, path_of};
 use crate::lock;
@@ -80,9 +81,20 @@ impl Layer {
     }
 
     fn remove(&self, parent: INodeNo, name: &OsStr, is_directory: bool, reply: ReplyEmpty) {
-        self.below.with_name(parent, name, move |below, at| {
-            reply!(reply, at.and_then(|at| below.cache.remove(at, is_directory)));
-        });
+        let remove = move |below: &Backend, at| below.cache.remove(at, is_directory);
+        self.below.with_name((Operation::Remove, parent, name), remove, |it| reply!(reply, it));
+    }
+
+    /// Creates an entry with this owner and mode.
+    fn make(
+        &self,
+        (parent, name): (INodeNo, &OsStr),
+        (owner, mode): (Owner, Option<u32>),
+        make: impl FnOnce(&Path) -> io::Result<()> + Send + 'static,
+        done: impl FnOnce(io::Result<FileAttr>) + Send + 'static,
+    ) {
+        let make = move |below: &Backend, at| below.make(at, owner, mode, make);
+        self.below.with_name((Operation::Create, parent, name), make, done);
     }
 
     fn sync(&self, inode: INodeNo, only_data: bool, reply: ReplyEmpty) {
@@ -151,25 +163,23 @@ impl Filesystem for Layer {
             TimeOrNow::SpecificTime(time) => time,
             TimeOrNow::Now => SystemTime::now(),
         };
-        let set = move |below: &Backend, file: Arc<File>| {
-            let path = path_of(&file);
+        let set = move |below: &Backend, file: &File| {
+            let path = path_of(file);
             if uid.or(gid).is_some() {
                 unix::chown(&path, uid, gid)?;
             }
             mode.map_or(Ok(()), |mode| fs::set_permissions(&path, Permissions::from_mode(mode)))?;
             if let Some(size) = size {
                 file.set_len(size)?;
-                below.cache.truncated(&file, size)?;
+                below.cache.truncated(file, size)?;
             }
             accessed
                 .map_or(Ok(()), |at| file.set_times(FileTimes::new().set_accessed(time(at))))?;
             modified.map_or(Ok(()), |at| file.set_modified(time(at)))?;
-            attributes(&file)
+            attributes(file).map(|it| below.shown(it))
         };
-        self.below.with_file(CHANGE, inode, move |below, file| {
-            let set = file.and_then(|file| set(below, file));
-            reply!(reply, set, set => reply.attr(&TTL, &below.shown(set)));
-        });
+        let what = if size.is_some() { (Operation::Truncate, 0) } else { CHANGE };
+        self.below.with_file(what, inode, set, |it| reply!(reply, it, it => reply.attr(&TTL, &it)));
     }
 
     fn readlink(&self, _: &Request, inode: INodeNo, reply: ReplyData) {
@@ -192,9 +202,7 @@ impl Filesystem for Layer {
         let kind = rustix::fs::FileType::from_raw_mode(mode);
         let make =
             move |path: &Path| Ok(rustix::fs::mknodat(CWD, path, kind, Mode::RUSR, device.into())?);
-        self.below.with_name(parent, name, move |below, at| {
-            entry(reply, at.and_then(|at| below.make(at, owner, Some(mode), make)));
-        });
+        self.make((parent, name), (owner, Some(mode)), make, |it| entry(reply, it));
     }
 
     fn mkdir(
@@ -207,10 +215,8 @@ impl Filesystem for Layer {
         owner: Owner,
         reply: ReplyEntry,
     ) {
-        self.below.with_name(parent, name, move |below, at| {
-            let make = |path: &Path| fs::create_dir(path);
-            entry(reply, at.and_then(|at| below.make(at, owner, Some(mode), make)));
-        });
+        let make = |path: &Path| fs::create_dir(path);
+        self.make((parent, name), (owner, Some(mode)), make, |it| entry(reply, it));
     }
 
     fn symlink(
@@ -223,10 +229,8 @@ impl Filesystem for Layer {
         reply: ReplyEntry,
     ) {
         let target = target.to_owned();
-        self.below.with_name(parent, name, move |below, at| {
-            let make = |path: &Path| unix::symlink(target, path);
-            entry(reply, at.and_then(|at| below.make(at, owner, None, make)));
-        });
+        let make = |path: &Path| unix::symlink(target, path);
+        self.make((parent, name), (owner, None), make, |it| entry(reply, it));
     }
 
     fn create(
@@ -241,10 +245,8 @@ impl Filesystem for Layer {
         owner: Owner,
         reply: ReplyCreate,
     ) {
-        self.below.with_name(parent, name, move |below, at| {
-            let make = |path: &Path| File::create_new(path).map(drop);
-            created(reply, at.and_then(|at| below.make(at, owner, Some(mode), make)));
-        });
+        let make = |path: &Path| File::create_new(path).map(drop);
+        self.make((parent, name), (owner, Some(mode)), make, |it| created(reply, it));
     }
 
     fn tmpfile(
@@ -258,28 +260,24 @@ impl Filesystem for Layer {
         owner: Owner,
         reply: ReplyCreate,
     ) {
-        self.below.with_file(CHANGE, parent, move |below, directory| {
-            let new = directory.and_then(|directory| {
-                let file = nameless(&path_of(&directory))?;
-                unix::fchown(&file, Some(owner.uid), Some(owner.gid))?;
-                file.set_permissions(Permissions::from_mode(mode))?;
-                below.fresh(below.inodes.add(file)?)
-            });
+        let make = move |below: &Backend, directory: &File| {
+            let file = nameless(&path_of(directory))?;
+            unix::fchown(&file, Some(owner.uid), Some(owner.gid))?;
+            file.set_permissions(Permissions::from_mode(mode))?;
             // The kernel takes this link away itself.
-            created(reply, new.map(|new| FileAttr { nlink: 1, ..new }));
-        });
+            below.fresh(below.inodes.add(file)?).map(|new| FileAttr { nlink: 1, ..new })
+        };
+        self.below.with_file(CHANGE, parent, make, |it| created(reply, it));
     }
 
     fn link(&self, _: &Request, inode: INodeNo, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        self.below.with_name(parent, name, move |below, at| {
-            let linked = at.and_then(|to| {
-                let from = below.inodes.path(inode)?;
-                rustix::fs::linkat(CWD, from, CWD, to.path(), AtFlags::SYMLINK_FOLLOW)?;
-                let found = below.inodes.look_up(&to.path())?;
-                below.cache.created(to).map(|()| found)
-            });
-            entry(reply, linked.map(|it| below.shown(it)));
-        });
+        let link = move |below: &Backend, to: Entry| {
+            let from = below.inodes.path(inode)?;
+            rustix::fs::linkat(CWD, from, CWD, to.path(), AtFlags::SYMLINK_FOLLOW)?;
+            let found = below.inodes.look_up(&to.path())?;
+            below.cache.created(to).map(|()| below.shown(found))
+        };
+        self.below.with_name((Operation::Create, parent, name), link, |it| entry(reply, it));
     }
 
     fn unlink(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
@@ -303,9 +301,9 @@ impl Filesystem for Layer {
     ) {
         let flags = rustix::fs::RenameFlags::from_bits_retain(flags.bits());
         let from = self.below.entry(parent, name);
-        self.below.with_name_for(Operation::Rename, new_parent, new_name, move |below, to| {
-            reply!(reply, to.and_then(|to| below.cache.rename(from?, to, flags)));
-        });
+        let rename = move |below: &Backend, to| below.cache.rename(from?, to, flags);
+        self.below
+            .with_name((Operation::Rename, new_parent, new_name), rename, |it| reply!(reply, it));
     }
 
     fn read(
@@ -319,16 +317,17 @@ impl Filesystem for Layer {
         _: Option<LockOwner>,
         reply: ReplyData,
     ) {
-        self.below.with_file((Operation::Read, size as usize), inode, move |below, file| {
+        let read = move |below: &Backend, file: &File| {
             let mut bytes = vec![0; size as usize];
-            let read = file.and_then(|file| {
-                let len = file.read_at(&mut bytes, at)?;
-                if flags.0 & O_DIRECT != 0 {
-                    lock(&below.cache.unsynced).show_disk(identity(&file)?, at, &mut bytes[..len]);
-                }
-                Ok(len)
-            });
-            reply!(reply, read, len => reply.data(&bytes[..len]));
+            let len = file.read_at(&mut bytes, at)?;
+            bytes.truncate(len);
+            if flags.0 & O_DIRECT != 0 {
+                lock(&below.cache.unsynced).show_disk(identity(file)?, at, &mut bytes);
+            }
+            Ok(bytes)
+        };
+        self.below.with_file((Operation::Read, size as usize), inode, read, |read| {
+            reply!(reply, read, bytes => reply.data(&bytes));
         });
     }
 
@@ -339,15 +338,13 @@ impl Filesystem for Layer {
         _: FileHandle,
         at: u64,
         bytes: &[u8],
-        _: WriteFlags,
+        flags: WriteFlags,
         _: OpenFlags,
         _: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
-        let bytes = bytes.to_vec();
-        self.below.with_file((Operation::Write, bytes.len()), inode, move |below, file| {
-            let may_fail = below.faults.may_sync_fail();
-            let written = file.and_then(|file| below.cache.write(&file, at, bytes, may_fail));
+        let is_write_back = flags.contains(WriteFlags::FUSE_WRITE_CACHE);
+        self.below.write((inode, at, bytes.to_vec()), is_write_back, |written| {
             reply!(reply, written, len => reply.written(len as u32));
         });
     }
@@ -363,9 +360,8 @@ impl Filesystem for Layer {
         reply: ReplyEmpty,
     ) {
         let mode = FallocateFlags::from_bits_retain(mode.cast_unsigned());
-        self.below.with_file(CHANGE, inode, move |_, file| {
-            reply!(reply, file.and_then(|file| Ok(rustix::fs::fallocate(file, mode, at, len)?)));
-        });
+        let allocate = move |_: &Backend, it: &File| Ok(rustix::fs::fallocate(it, mode, at, len)?);
+        self.below.with_file(CHANGE, inode, allocate, |it| reply!(reply, it));
     }
 
     fn fsync(&self, _: &Request, inode: INodeNo, _: FileHandle, data: bool, reply: ReplyEmpty) {
@@ -400,14 +396,16 @@ impl Filesystem for Layer {
     ) {
         let (name, value) = (name.to_owned(), value.to_vec());
         let flags = XattrFlags::from_bits_retain(flags.cast_unsigned());
-        let set = move |it: Arc<File>| Ok(rustix::fs::setxattr(path_of(&it), name, &value, flags)?);
-        self.below.with_file(CHANGE, inode, move |_, file| reply!(reply, file.and_then(set)));
+        let set = move |_: &Backend, it: &File| {
+            Ok(rustix::fs::setxattr(path_of(it), name, &value, flags)?)
+        };
+        self.below.with_file(CHANGE, inode, set, |it| reply!(reply, it));
     }
 
     fn removexattr(&self, _: &Request, inode: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         let name = name.to_owned();
-        let remove = move |file: Arc<File>| Ok(rustix::fs::removexattr(path_of(&file), name)?);
-        self.below.with_file(CHANGE, inode, move |_, file| reply!(reply, file.and_then(remove)));
+        let remove = move |_: &Backend, it: &File| Ok(rustix::fs::removexattr(path_of(it), name)?);
+        self.below.with_file(CHANGE, inode, remove, |it| reply!(reply, it));
     }
 
     fn getxattr(&self, _: &Request, inode: INodeNo, name: &OsStr, size: u32, reply: ReplyXattr) {

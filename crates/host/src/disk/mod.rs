@@ -6,7 +6,7 @@
 //! files.rs      the files on it, and damage to them
 //! layer.rs      passes operations on to the file system below (mounted.rs, passthrough.rs,
 //!               inodes.rs)
-//! faults.rs     delays them, or lets them fail
+//! faults.rs     delays them, or lets them fail;  last_operations.rs  those before a hold
 //! cache.rs      what was changed through the layer, and not synced:
 //!   names.rs      names, which a power failure undoes
 //!   torn.rs       writes, of which parts may survive it
@@ -21,6 +21,7 @@ mod cache;
 mod faults;
 mod files;
 mod inodes;
+mod last_operations;
 mod layer;
 mod mounted;
 mod names;

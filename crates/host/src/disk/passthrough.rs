@@ -2,7 +2,7 @@
 //! the record of what is not synced.
 
 use super::cache::Cache;
-use super::faults::Faults;
+use super::faults::{Fate, Faults};
 use super::inodes::Inodes;
 use super::names::Entry;
 use crossbeam_channel::{Receiver, bounded};
@@ -11,7 +11,7 @@ use raftq_common::host_fault::Operation;
 use std::ffi::OsStr;
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::{PermissionsExt, lchown};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::{io, thread};
 
@@ -26,56 +26,68 @@ pub(super) struct Backend {
 }
 
 impl Backend {
-    /// Calls `work` when an operation on so many bytes of a file has passed the faults, or failed.
-    pub(super) fn with_file(
+    /// Calls `work` when an operation on so many bytes of a file has passed the faults, and `done`
+    /// when the node may have its result.
+    pub(super) fn with_file<T>(
         self: &Arc<Self>,
-        what: (Operation, usize),
+        (operation, bytes): (Operation, usize),
         inode: INodeNo,
-        work: impl FnOnce(&Self, io::Result<Arc<File>>) + Send + 'static,
+        work: impl FnOnce(&Self, &File) -> io::Result<T> + Send + 'static,
+        done: impl FnOnce(io::Result<T>) + Send + 'static,
     ) {
-        let path = || self.inodes.name(inode);
-        self.pass(what, path, move |below, passed| {
-            work(below, passed.and_then(|()| below.inodes.file(inode)));
-        });
+        let fate = self.faults.decide(operation, bytes, || self.inodes.name(inode));
+        self.pass(
+            fate,
+            move |below, passed| work(below, &*passed.and(below.inodes.file(inode))?),
+            done,
+        );
+    }
+
+    /// The same for a write of data at an offset.
+    pub(super) fn write(
+        self: &Arc<Self>,
+        (inode, at, bytes): (INodeNo, u64, Vec<u8>),
+        is_write_back: bool,
+        done: impl FnOnce(io::Result<usize>) + Send + 'static,
+    ) {
+        let mut fate =
+            self.faults.decide(Operation::Write, bytes.len(), || self.inodes.name(inode));
+        fate.is_write_back = is_write_back;
+        let write = move |below: &Self, passed: io::Result<()>| {
+            let file = passed.and(below.inodes.file(inode))?;
+            below.cache.write(&file, at, bytes, below.faults.may_sync_fail())
+        };
+        self.pass(fate, write, done);
     }
 
     /// The same for a change of an entry.
-    pub(super) fn with_name(
+    pub(super) fn with_name<T>(
         self: &Arc<Self>,
-        parent: INodeNo,
-        name: &OsStr,
-        work: impl FnOnce(&Self, io::Result<Entry>) + Send + 'static,
+        (operation, parent, name): (Operation, INodeNo, &OsStr),
+        work: impl FnOnce(&Self, Entry) -> io::Result<T> + Send + 'static,
+        done: impl FnOnce(io::Result<T>) + Send + 'static,
     ) {
-        self.with_name_for(Operation::Write, parent, name, work);
+        let entry = self.entry(parent, name);
+        let fate = self.faults.decide(operation, 0, || self.inodes.name(parent).join(name));
+        self.pass(fate, move |below, passed| work(below, passed.and(entry)?), done);
     }
 
-    pub(super) fn with_name_for(
-        self: &Arc<Self>,
-        operation: Operation,
-        parent: INodeNo,
-        name: &OsStr,
-        work: impl FnOnce(&Self, io::Result<Entry>) + Send + 'static,
-    ) {
-        let (path, entry) = (|| self.inodes.name(parent).join(name), self.entry(parent, name));
-        self.pass((operation, 0), path, move |below, passed| work(below, passed.and(entry)));
-    }
-
-    /// The same for a sync. `sync` gets whether it fails, and `done` the result.
+    /// The same for a sync. `sync` gets whether it fails.
     pub(super) fn with_sync(
         self: &Arc<Self>,
         inode: INodeNo,
         sync: impl FnOnce(&Cache, &File, bool) -> io::Result<()> + Send + 'static,
         done: impl FnOnce(io::Result<()>) + Send + 'static,
     ) {
-        let path = || self.inodes.name(inode);
-        self.pass((Operation::Sync, 0), path, move |below, passed| {
+        let work = move |below: &Self, passed: io::Result<()>| {
             if passed.as_ref().is_err_and(|e| e.kind() == io::ErrorKind::Interrupted) {
-                return done(passed);
+                return passed;
             }
             let file = below.inodes.file(inode);
             let synced = file.and_then(|file| sync(&below.cache, &file, passed.is_err()));
-            done(passed.and(synced));
-        });
+            passed.and(synced)
+        };
+        self.pass(self.faults.decide(Operation::Sync, 0, || self.inodes.name(inode)), work, done);
     }
 
     pub(super) fn entry(&self, parent: INodeNo, name: &OsStr) -> io::Result<Entry> {
@@ -113,17 +125,17 @@ impl Backend {
     }
 
     /// An operation that has to wait does so in a thread of its own, and stops no other.
-    fn pass(
+    fn pass<T>(
         self: &Arc<Self>,
-        (operation, bytes): (Operation, usize),
-        path: impl FnOnce() -> PathBuf,
-        work: impl FnOnce(&Self, io::Result<()>) + Send + 'static,
+        fate: Fate,
+        work: impl FnOnce(&Self, io::Result<()>) -> io::Result<T> + Send + 'static,
+        done: impl FnOnce(io::Result<T>) + Send + 'static,
     ) {
-        let (below, fate) = (Arc::clone(self), self.faults.decide(operation, bytes, path));
-        let is_delayed = fate.is_delayed();
+        let (below, is_delayed) = (Arc::clone(self), fate.is_delayed());
         let job = move || {
-            let passed = below.faults.wait(fate);
-            work(&below, passed.and(below.cache.catch_up()));
+            let result = work(&below, below.faults.wait(&fate).and(below.cache.catch_up()));
+            below.faults.wait_after(&fate);
+            done(result);
         };
         if !is_delayed {
             return job();

@@ -8,7 +8,7 @@ use super::{ENDED_EARLY, lock};
 use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
 use raftq_controller::job::Done;
 use raftq_core::rules::host_faults::{Activation, HostFault, Request};
-use raftq_harness::helper::Helper;
+use raftq_harness::helper::{Helper, Holds};
 use raftq_kernel::recovery::undo::ProcessId;
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::path::Path;
@@ -112,7 +112,7 @@ impl Hosts {
 impl Followed {
     fn start(name: &str, pid: u32, find: Finder) -> Result<Self, String> {
         let net = format!("/proc/{pid}/ns/net");
-        let helper = Helper::start(name, Path::new(""), Path::new(&net));
+        let helper = Helper::start(name, Path::new(""), Path::new(&net), Holds::default());
         let helper = helper.map_err(|e| e.to_string())?;
         let host = NodeHost { helper, find, processes: Vec::new(), active: BTreeMap::new() };
         let (host, (ending, ended)) = (Arc::new(Mutex::new(host)), bounded(0));

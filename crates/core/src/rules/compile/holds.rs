@@ -30,8 +30,8 @@ pub(crate) fn link(compiled: &mut [Compiled<'_>], spoken: DeclaredProtocol, sink
         };
         let wrong = match until {
             WrittenUntil::Time(time) => too_early(*time, &compiled[i].rule),
-            WrittenUntil::Event(event) if event.is_of_client() => Some(
-                Diagnostic::error("a hold cannot wait for a client")
+            WrittenUntil::Event(event) if event.is_of_harness() => Some(
+                Diagnostic::error("a hold cannot wait for a client or a disk")
                     .help("start another rule with this event, and wait for that rule"),
             ),
             WrittenUntil::Event(_) => spoken.needs("an event", *span),

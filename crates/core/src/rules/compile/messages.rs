@@ -149,7 +149,7 @@ pub(crate) fn on(
     };
     let wrong = match on.value {
         Event::LeaderElected | Event::TermChange => spoken.needs_roles("an event", on.span),
-        event => spoken.needs("an event", on.span).filter(|_| !event.is_of_client()),
+        event => spoken.needs("an event", on.span).filter(|_| !event.is_of_harness()),
     };
     if let Some(wrong) = wrong {
         push(wrong.field("on"));

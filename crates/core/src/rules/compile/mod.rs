@@ -252,7 +252,7 @@ fn rule<'f>(
     let mut push = |wrong: Diagnostic| sink.push(wrong.rule(name.as_str()));
     // A client may trigger a fault even in a cluster of one node.
     let needs_links =
-        !(processes::is_meant(entry) && entry.on.is_some_and(|on| on.value.is_of_client()));
+        !(processes::is_meant(entry) && entry.on.is_some_and(|on| on.value.is_of_harness()));
     if needs_links && reached.as_ref().is_some_and(|reached| reached.example.is_empty()) {
         push(no_links(entry));
     }

@@ -4,9 +4,11 @@ use super::protocol::DeclaredProtocol;
 use super::sets::{Known, Sets, Side};
 use super::times::Clock;
 use super::{processes, rule};
+use crate::rules::actions::host_faults::HostFault;
 use crate::rules::actions::{Written, WrittenUntil};
 use crate::rules::file::steps::{Awaited, StepEntry};
 use crate::rules::file::{At, Between, NodeSet, Range, RuleEntry, RuleFile};
+use crate::rules::table::Event::DiskHeld;
 use crate::rules::table::steps::{Act, ENDS, ROUND, STEPS_MAX, Sides, Step, Steps, Wait, Who};
 use crate::rules::table::{Action, Fault, ProcessAction, Rule, Window};
 use crate::rules::values::shared_data::Collected;
@@ -93,6 +95,11 @@ impl<'c, 's, 'l> Compiler<'c, 's, 'l> {
             }
             // The first round has reported everything.
             let step = self.step(entry, name, if round > 1 { &mut again } else { sink });
+            if round == 1 && self.ends_its_hold_at_once(&step) {
+                let wrong = Diagnostic::error("this hold would end as soon as it is reached");
+                let help = "move `until: disk_held` into the next step";
+                sink.push(wrong.at(entry.rule.span).rule(step.name.as_str()).help(help));
+            }
             if step.act.is_some() && step.wait.is_none() {
                 self.open.push(self.steps.all.len());
             }
@@ -101,6 +108,13 @@ impl<'c, 's, 'l> Compiler<'c, 's, 'l> {
         if sink.errors() == errors {
             self.warn_of_rules_without_time(file, sink);
         }
+    }
+
+    /// Call it for the step that was compiled last.
+    fn ends_its_hold_at_once(&self, step: &Step) -> bool {
+        let own = self.faults.last().filter(|_| matches!(step.act, Some(Act::Fault { .. })));
+        matches!(step.wait, Some(Wait::Event(_, DiskHeld)))
+            && own.and_then(|it| it.host.as_ref()).is_some_and(HostFault::is_hold)
     }
 
     /// Warns of each rule that ends before any step has waited.

@@ -236,7 +236,8 @@ pub(super) struct RuleEntry {
     /// set. `leader` then means the node of the event, and `candidate` the node that requests
     /// votes. Both stay the same until the rule ends. These need `cluster.protocol`. In an
     /// experiment, clients cause `write_called`, `write_answered`, `read_called` and
-    /// `read_answered`; a fault without `node` then hits the node that was called.
+    /// `read_answered`; a fault without `node` then hits the node that was called. `disk_held`: a
+    /// node waits in a file operation that a rule holds; a fault without `node` hits that node.
     #[schemars(with = "Option<Event>")]
     pub(super) on: Option<At<Event>>,
     /// How long after the event the rule becomes active. Default: `0s`.

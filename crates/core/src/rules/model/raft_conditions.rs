@@ -99,6 +99,8 @@ pub enum Event {
     ReadCalled,
     /// Such a call was answered.
     ReadAnswered,
+    /// A node waits in a file operation that `disk: { hold: ... }` has stopped.
+    DiskHeld,
 }
 
 impl Event {
@@ -106,9 +108,9 @@ impl Event {
     pub const ALL: [Self; 4] =
         [Self::LeaderElected, Self::TermChange, Self::ElectionStarted, Self::FirstEntry];
 
-    /// Whether a client causes it.
+    /// Whether a client or a disk causes it, so that no message shows it.
     #[must_use]
-    pub fn is_of_client(self) -> bool {
+    pub fn is_of_harness(self) -> bool {
         !Self::ALL.contains(&self)
     }
 
@@ -124,6 +126,7 @@ impl Event {
             Self::WriteAnswered => "write_answered",
             Self::ReadCalled => "read_called",
             Self::ReadAnswered => "read_answered",
+            Self::DiskHeld => "disk_held",
         }
     }
 }
@@ -300,4 +303,4 @@ words!(Role: "leader" => Leader, "follower" => Follower, "candidate" => Candidat
 words!(Event: "leader_elected" => LeaderElected, "term_change" => TermChange,
     "election_started" => ElectionStarted, "first_entry" => FirstEntry,
     "write_called" => WriteCalled, "write_answered" => WriteAnswered,
-    "read_called" => ReadCalled, "read_answered" => ReadAnswered);
+    "read_called" => ReadCalled, "read_answered" => ReadAnswered, "disk_held" => DiskHeld);

@@ -486,8 +486,11 @@ fn triggered(table: &Table, rule: &Rule, trigger: &Trigger) -> String {
     let open = rule.sides.as_ref().map(|sides| open_set(table, &sides.node));
     let who = open.filter(|open| !open.is_empty()).unwrap_or_else(|| {
         let names = table.names(trigger.nodes);
-        let is_called = rule.on.is_some_and(|on| on.fires && on.event.is_of_client());
-        let unnamed = if is_called { "the called node" } else { "the sender" };
+        let unnamed = match rule.on.filter(|on| on.fires).map(|on| on.event) {
+            Some(crate::rules::table::Event::DiskHeld) => "the held node",
+            Some(event) if event.is_of_harness() => "the called node",
+            _ => "the sender",
+        };
         if names.is_empty() { unnamed.into() } else { names.join(", ") }
     });
     let by =

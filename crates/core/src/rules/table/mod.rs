@@ -363,12 +363,12 @@ impl Table {
     pub fn needs_messages(&self) -> bool {
         let follows = |rule: &Rule| rule.sides.as_ref().is_some_and(OpenSides::follows);
         let needs_messages = |rule: &Rule| {
-            rule.filter.message.is_some() || rule.on.is_some_and(|on| !on.event.is_of_client())
+            rule.filter.message.is_some() || rule.on.is_some_and(|on| !on.event.is_of_harness())
         };
         self.rules.iter().any(|rule| needs_messages(rule) || follows(rule))
             || self
                 .steps
-                .wait_for(|it| matches!(it, steps::Wait::Event(_, on) if !on.is_of_client()))
+                .wait_for(|it| matches!(it, steps::Wait::Event(_, on) if !on.is_of_harness()))
     }
 
     /// Whether a program decodes the messages, so that the verdict loop cannot.

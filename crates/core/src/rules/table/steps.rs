@@ -170,12 +170,12 @@ impl Sides {
 }
 
 impl Wait {
-    /// Whether only a request of a client can end it.
+    /// Whether only an experiment can end it.
     #[must_use]
     pub fn needs_clients(&self) -> bool {
         match self {
             Self::Commit { .. } => true,
-            Self::Event(_, event) => event.is_of_client(),
+            Self::Event(_, event) => event.is_of_harness(),
             Self::Time | Self::Packet(..) | Self::Healed => false,
         }
     }

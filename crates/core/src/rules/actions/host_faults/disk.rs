@@ -24,7 +24,7 @@ pub(super) const GRAMMAR: Grammar = Grammar {
         about: "Fills, blocks, slows, fails or damages the node's disk.",
         read,
         schema: |all| json_schema!({ "anyOf": [{ "enum": all_words::<Kind>() }, schema(all)] }),
-        keys: &[DISK, HANG, SLOW, ERROR, DAMAGE],
+        keys: &[DISK, HANG, HOLD, SLOW, ERROR, DAMAGE],
     }),
 };
 
@@ -44,6 +44,7 @@ const EVERYTHING: [Operation; 3] = [Operation::Read, Operation::Write, Operation
 
 fields!(DISK, schema:
     "hang": HangForm = "Writes and syncs wait, from some operation on.",
+    "hold": HoldForm = "One operation waits, and causes the event `disk_held`.",
     "slow": SlowForm = "Operations take longer.",
     "error": ErrorForm = "Operations fail with EIO.",
     "damage": DamageForm = "Changes stored files, once.",
@@ -52,6 +53,12 @@ fields!(HANG, hang_schema:
     "after": Operations = "The kind of the last operation that passes.",
     "count": u32 = "How many of that kind pass. Default: 1.",
     "files": String = "A pattern for the files of these operations, such as `*.snap`.",
+);
+fields!(HOLD, hold_schema:
+    "before": Operations = "The kind of operation that waits before it is carried out.",
+    "after": Operations = "The kind of operation that is carried out, but does not return.",
+    "count": u32 = "Which of the matching operations waits. Default: 1, the first.",
+    "files": String = "A pattern for names or paths in the data directory, such as `*.snap`.",
 );
 fields!(SLOW, slow_schema:
     "by": Nanos = "The delay of each operation.",
@@ -73,6 +80,7 @@ fields!(DAMAGE, damage_schema:
 
 // These represent values with several forms in the schema.
 struct HangForm;
+struct HoldForm;
 struct SlowForm;
 struct ErrorForm;
 struct DamageForm;
@@ -80,6 +88,7 @@ struct FileDamageForm;
 struct Operations;
 
 forms!(HangForm, "HangingDisk", |all| hang_schema(all));
+forms!(HoldForm, "HeldOperation", |all| hold_schema(all));
 forms!(SlowForm, "SlowDisk", |all| json_schema!({
     "anyOf": [all.subschema_for::<Nanos>(), slow_schema(all)],
 }));
@@ -119,6 +128,9 @@ impl Word for Operation {
         ("write", Self::Write),
         ("sync", Self::Sync),
         ("rename", Self::Rename),
+        ("create", Self::Create),
+        ("remove", Self::Remove),
+        ("truncate", Self::Truncate),
         ("reads", Self::Read),
         ("writes", Self::Write),
         ("syncs", Self::Sync),
@@ -136,6 +148,10 @@ fn read(reader: &mut Reader<'_>, node: &Node) -> Option<Written> {
         if reader.text(node)?.value.eq_ignore_ascii_case("slow") {
             return refuse(reader, node, "`slow` needs a value", "write { disk: { slow: 20ms } }");
         }
+        if reader.text(node)?.value.eq_ignore_ascii_case("hold") {
+            let help = "write { disk: { hold: { after: sync } } }";
+            return refuse(reader, node, "`hold` needs an operation", help);
+        }
         return Some(Written::Host(match reader.word(node)?.value {
             Kind::Full => HostFault::Disk(DiskFault::Full),
             Kind::Hang => io(Some(vec![Operation::Write, Operation::Sync]), None, Effect::Hang),
@@ -149,6 +165,7 @@ fn read(reader: &mut Reader<'_>, node: &Node) -> Option<Written> {
     let object = reader.object(node, "`disk`", DISK)?;
     let all = [
         reader.field(&object, "hang", hang),
+        reader.field(&object, "hold", hold),
         reader.field(&object, "slow", slow),
         reader.field(&object, "error", error),
         reader.field(&object, "damage", damage),
@@ -165,6 +182,19 @@ fn hang(reader: &mut Reader<'_>, node: &Node) -> Option<HostFault> {
     let count = reader.field(&object, "count", |reader, node| reader.whole(node, 1, u64::MAX));
     let effect = Effect::HangAfter(count.map_or(1, |count| count.value));
     let of = reader.field(&object, "after", operations);
+    Some(io(of, reader.field(&object, "files", pattern), effect))
+}
+
+fn hold(reader: &mut Reader<'_>, node: &Node) -> Option<HostFault> {
+    let object = reader.object(node, "`hold`", HOLD)?;
+    let is_after = object.get("after").is_some();
+    if is_after == object.get("before").is_some() {
+        let why = "`hold` takes either `before` or `after`";
+        return refuse(reader, node, why, "write one of them, such as `after: rename`");
+    }
+    let count = reader.field(&object, "count", |reader, node| reader.whole(node, 1, u64::MAX));
+    let effect = Effect::Hold { nth: count.map_or(1, |count| count.value), is_after };
+    let of = reader.field(&object, if is_after { "after" } else { "before" }, operations);
     Some(io(of, reader.field(&object, "files", pattern), effect))
 }
 
@@ -233,11 +263,17 @@ fn pattern(reader: &mut Reader<'_>, node: &Node) -> Option<String> {
 }
 
 fn io_shown(IoFault { of, files, effect }: &IoFault) -> String {
-    let of: Vec<&str> = of.iter().map(|it| Operation::WORDS[*it as usize].0).collect();
+    let of: Vec<&str> = of.iter().map(|it| it.word()).collect();
     let of = format!("{} of {}", of.join(", "), files.as_deref().unwrap_or("all files"));
     let what = match *effect {
         Effect::Hang => return "hang".into(),
         Effect::HangAfter(count) => return format!("hang after {count}x {of}"),
+        Effect::Hold { nth, is_after } => {
+            return format!(
+                "hold {} {of}, number {nth}",
+                if is_after { "after" } else { "before" }
+            );
+        }
         Effect::Error(u64::MAX) => "EIO".into(),
         Effect::Error(times) => format!("EIO {times}x"),
         Effect::Slow { by, jitter, rate } => {
@@ -260,13 +296,21 @@ fn damage_shown(Damage { how, files, count }: &Damage) -> String {
     )
 }
 
+impl HostFault {
+    /// Whether it holds one file operation.
+    #[must_use]
+    pub const fn is_hold(&self) -> bool {
+        matches!(self, Self::Disk(DiskFault::Io(IoFault { effect: Effect::Hold { .. }, .. })))
+    }
+}
+
 impl Fault for DiskFault {
     fn properties(&self) -> Properties {
         let Self::Io(IoFault { effect, .. }) = self else {
             return Properties { needs: Needs::Disk, may_be_fatal: true, impact: Impact::Doubtful };
         };
         let impact = match *effect {
-            Effect::Hang | Effect::HangAfter(_) => Impact::Out,
+            Effect::Hang | Effect::HangAfter(_) | Effect::Hold { .. } => Impact::Out,
             Effect::Slow { by, jitter, rate: None } => Impact::Slow((by + jitter).into()),
             Effect::Slow { .. } => Impact::Slow(Nanos::MAX),
             Effect::Error(_) => Impact::Doubtful,
@@ -293,9 +337,7 @@ impl Fault for DiskFault {
         if *self == Self::Full {
             return host.lift(context.rule);
         }
-        let hits = host.heal_io(context.rule)?;
-        let done = (hits > 0).then(|| format!("operations affected: {hits}"));
-        context.acted(done, "no operation of the disk matched")
+        context.acted(host.heal_io(context.rule)?, "no operation of the disk matched")
     }
 }
 

@@ -24,7 +24,7 @@ pub type Remark = Option<String>;
 /// #     fn why_no_layer(&mut self) -> Result<Option<&'static str>> { unreachable!() }
 /// #     fn damage(&mut self, _: &Damage, _: u64) -> Result<Remark> { unreachable!() }
 /// #     fn disturb_io(&mut self, _: &str, _: &IoFault, _: u64) -> Result<()> { unreachable!() }
-/// #     fn heal_io(&mut self, _: &str) -> Result<u64> { unreachable!() }
+/// #     fn heal_io(&mut self, _: &str) -> Result<Remark> { unreachable!() }
 /// #     fn skew_clocks(&mut self, _: &str, _: Skew) -> Result<()> { unreachable!() }
 /// #     fn heal_clocks(&mut self, _: &str) -> Result<Remark> { unreachable!() }
 /// #     fn run(&mut self, _: &str, _: &Script) -> Result<Remark> { unreachable!() }

@@ -43,7 +43,7 @@ use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
 pub use fault::{Context, Fault, Impact, Needs, Properties, Remark};
-pub use request::{Activation, Request, Response};
+pub use request::{Activation, Notice, Request, Response};
 
 /// Defines [`HostFault`], [`HostAction`] and the list of grammars.
 macro_rules! host_faults {
@@ -120,8 +120,8 @@ pub trait NodeHost {
     /// Disturbs operations of the disk until the rule ends.
     fn disturb_io(&mut self, rule: &str, fault: &IoFault, seed: u64) -> Result<()>;
 
-    /// Ends that. Returns the number of disturbed operations.
-    fn heal_io(&mut self, rule: &str) -> Result<u64>;
+    /// Ends that. `None` if no operation was disturbed.
+    fn heal_io(&mut self, rule: &str) -> Result<Remark>;
 
     /// Makes clocks wrong until the rule ends.
     fn skew_clocks(&mut self, rule: &str, skew: Skew) -> Result<()>;

@@ -48,5 +48,12 @@ pub enum Request {
     Sync,
 }
 
+/// What a helper reports without being asked.
+#[derive(Debug, Serialize, Deserialize)]
+pub enum Notice {
+    /// This rule holds a file operation, until it ends or the node is released.
+    Held(String),
+}
+
 /// A remark on what was done, or why it was not.
 pub type Response = Result<Option<String>, String>;
