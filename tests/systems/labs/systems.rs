@@ -263,10 +263,13 @@ fn without_an_adapter_each_refusal_names_a_command_that_works() {
     // This application is down for the whole cut, which must not go on until a cluster splits.
     let probe = "'! grep -q cut..active said || grep -q cut..ended said'";
     let said = project.sh(&format!("{RAFTQ} {cut} --probe {probe} >said 2>&1; cat said"));
-    assert!(
-        said.contains("up to 20 s for the application") && said.contains("down for >2"),
-        "{said}"
-    );
+    // The downtime begins with a probe, which may be just before or just after the cut begins.
+    let lasted = said.split("cut: node1").nth(1).and_then(|row| row.split_whitespace().next());
+    let lasted: f64 = lasted.and_then(|it| it.parse().ok()).expect(&said);
+    assert!((20.0..30.0).contains(&lasted), "{said}");
+    for part in ["up to 20 s for the application", "down for >", "did not recover during"] {
+        assert!(said.contains(part), "{said}");
+    }
     project.sh("docker kill shop-node3-1");
     let said = project.raftq(cut, 5);
     assert!(said.contains("of its 3 voters, shop-node3-1 was not found"), "{said}");
