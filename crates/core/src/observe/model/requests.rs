@@ -95,7 +95,7 @@ impl OpenRequests {
     /// The requests of which a response answers one, the oldest first. Empty if they are unknown.
     pub(in crate::observe) fn answer(&mut self, seen: &Seen, quirks: Quirks) -> Vec<Request> {
         let Message { exchange, granted, index, .. } = seen.message;
-        let needs_request = granted == Some(true) && index.is_none();
+        let needs_request = granted == Some(true) && (index.is_none() || quirks.index_is_last());
         let own = exchange.map(|it| self.by_exchange.answer(seen, Some(it), quirks, needs_request));
         // Responses may have a stream of their own.
         let own = own.filter(|own| !own.is_empty() || is_call(exchange));

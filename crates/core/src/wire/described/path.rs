@@ -175,8 +175,11 @@ impl Expression {
             }
             Source::Constant(number) => Value::Number(*number),
             Source::Sum(terms) => {
-                let add = |sum: u64, term: &Self| sum.checked_add(term.get(context).number()?);
-                terms.iter().try_fold(0, add).map_or(Value::Absent, Value::Number)
+                let add = |sum: u64, term: &Self| match term.get(context) {
+                    Value::Null => Err(Value::Null),
+                    other => other.number().and_then(|it| it.checked_add(sum)).ok_or(Value::Absent),
+                };
+                terms.iter().try_fold(0, add).map_or_else(|none| none, Value::Number)
             }
         };
         let value = self.default.filter(|_| value == Value::Absent).map_or(value, Value::signed);

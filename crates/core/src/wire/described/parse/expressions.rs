@@ -10,7 +10,7 @@ use raftq_common::text::shown;
 /// Stands for the type of a value of another format within protobuf.
 const NOT_PROTOBUF: &str = "()";
 
-const ARITHMETIC: [&str; 5] = ["field", "add", "times", "align", "default"];
+const ARITHMETIC: [&str; 6] = ["field", "add", "times", "align", "default", "plus"];
 
 const OF_REQUEST: [(&str, OfRequest); 5] = [
     ("request.from", OfRequest::From),
@@ -202,6 +202,10 @@ impl<'v> Parser<'v> {
             signed.or_else(|| self.wrong(&at, "write a whole number, such as -1"))
         });
         (expression.default, expression.add) = (default, add.unwrap_or(0));
+        if let Some(other) = at.get("plus") {
+            let (other, _) = self.expression(&other, root, types)?;
+            expression = Expression::of(Source::Sum(vec![expression, other]));
+        }
         Some((expression, of_value))
     }
 

@@ -134,6 +134,19 @@ fn a_quirk_excuses_only_its_own_invariants() {
 }
 
 #[test]
+fn a_sum_orders_the_leaders_of_one_term() {
+    let ordered =
+        JSON.replace("all: { term: term }", "all: { term: { field: term, times: 9, plus: rank } }");
+    let beat = |from: u16, rank: u64| {
+        let mut body = json!({ "type": "add", "term": 1, "at": [0, 0], "commit": 0, "log": [] });
+        (body["id"], body["rank"]) = (from.into(), rank.into());
+        super::sent(from, 0, &body)
+    };
+    assert_eq!(verdict(&ordered, &[beat(1, 1), beat(2, 2)]), "holds");
+    assert_eq!(verdict(&ordered, &[beat(1, 1), beat(2, 1)]), "election_safety");
+}
+
+#[test]
 fn with_ignore_a_difference_in_an_unlisted_field_is_undecided() {
     let description = JSON.replace("hash: command", "hash: [command, rare], ignore: [sent, a.b]");
     let with = |key: &str, value| {
