@@ -5,6 +5,9 @@
 //! outlasts raftq. This applies to the packet at which a node is killed, and to all data that the
 //! node sends until it is dead.
 //!
+//! A socket with unread data ends with a RST, which is never retransmitted. It is replaced in the
+//! same way; otherwise a peer that waits for a response would not learn of the kill.
+//!
 //! ```text
 //! data is dropped --> stalled --> the silence is over, held data has left --> RSTs to both ends
 //! ```
@@ -12,7 +15,7 @@
 use super::flows::FlowId;
 use super::stalls::{Stalls, is_of};
 use super::{Engine, Facts, Rst};
-use crate::packet::{NodeId, Proto};
+use crate::packet::{NodeId, Proto, tcp_flags};
 use crate::time::Nanos;
 
 /// Limit of connections that wait for their reset. Others are reset when their sender retransmits.
@@ -49,7 +52,8 @@ impl Engine {
     #[inline(never)]
     pub(super) fn lose_between(&mut self, facts: &Facts, ends: (NodeId, NodeId)) {
         let Self { stalls, pending_resets, silence, held, .. } = self;
-        note(stalls, pending_resets, silence.is_dying(ends.1), facts, ends, |flow| {
+        let are_gone = [silence.is_dying(ends.0), silence.is_dying(ends.1)];
+        note(stalls, pending_resets, are_gone, facts, ends, |flow| {
             let held = held.iter().filter(|it| is_of(it, flow, facts.generation, facts.direction));
             held.filter(|it| it.facts.data).map(|it| it.due).max().unwrap_or(Nanos::ZERO)
         });
@@ -104,7 +108,8 @@ impl Engine {
         let (src, dst) = (ends[direction], ends[1 - direction]);
         self.order_reset(Rst { src: dst, dst: src, seq: ack, ack: stall.end, is_optional: true });
         for seq in stall.expected() {
-            self.order_reset(Rst { src, dst, seq, ack, is_optional: stall.is_receiver_gone });
+            let is_optional = stall.is_receiver_gone || !stall.has_data();
+            self.order_reset(Rst { src, dst, seq, ack, is_optional });
         }
         self.count_reset(Some(id));
     }
@@ -114,13 +119,14 @@ impl Engine {
 pub(super) fn note(
     stalls: &mut Stalls,
     pending: &mut Vec<PendingReset>,
-    is_receiver_gone: bool,
+    [is_sender_gone, is_receiver_gone]: [bool; 2],
     facts: &Facts,
     ends: (NodeId, NodeId),
     last_due: impl FnOnce(FlowId) -> Nanos,
 ) {
     let has_payload = facts.proto == Proto::Tcp && facts.data && facts.payload_len() > 0;
-    let Some(flow) = facts.flow.filter(|_| has_payload) else { return };
+    let is_last = facts.flags & tcp_flags::RST != 0 && is_sender_gone;
+    let Some(flow) = facts.flow.filter(|_| has_payload || is_last) else { return };
     let Some(stall) = stalls.begin_loss(facts) else { return };
     stall.is_receiver_gone |= is_receiver_gone;
     if !stall.awaits_reset && pending.len() < PENDING_MAX {

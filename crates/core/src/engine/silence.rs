@@ -190,8 +190,8 @@ impl Engine {
             plan.counters.totals.silenced.add(segments);
             let is_current = |id| flows.same(id, held.facts.generation).is_some();
             if silence.is_dying(from) && held.facts.flow.is_some_and(is_current) {
-                let is_gone = silence.is_dying(to);
-                lost::note(stalls, pending, is_gone, &held.facts, (from, to), |_| Nanos::ZERO);
+                let are_gone = [true, silence.is_dying(to)];
+                lost::note(stalls, pending, are_gone, &held.facts, (from, to), |_| Nanos::ZERO);
             }
             let_go(flows, held);
             out.leave(Release { drop: true, ..Release::of(held) });

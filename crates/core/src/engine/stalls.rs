@@ -40,6 +40,11 @@ pub(super) struct Stall {
 }
 
 impl Stall {
+    /// Whether it has lost more than a RST.
+    pub(super) const fn has_data(self) -> bool {
+        self.seq != self.end
+    }
+
     /// The sequence numbers that the receiver may expect next, the most likely one first. Any
     /// segment may have been a retransmission of data that the receiver has.
     pub(super) fn expected(self) -> impl Iterator<Item = u32> {
