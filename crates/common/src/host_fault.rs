@@ -84,6 +84,8 @@ pub enum Effect {
     },
     /// The first N operations fail with EIO.
     Error(u64),
+    /// It passes, and is listed when the fault ends.
+    Trace,
 }
 
 /// A change of stored data.

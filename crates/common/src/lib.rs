@@ -8,6 +8,7 @@
 //! schema      JSON schemas from types
 //! keyword     short names that are values
 //! check       the names of the checks
+//! file_operations  how events name the operations of a disk
 //! host_fault  faults of power, disks, clocks and resources
 //! number      conversions to narrower integer types
 //! error       errors as readable sentences
@@ -20,6 +21,7 @@ pub mod check;
 pub mod clock;
 pub mod error;
 pub mod exit_codes;
+pub mod file_operations;
 pub mod host_fault;
 pub mod input;
 pub mod keyword;

@@ -150,6 +150,11 @@ impl Node {
     pub(super) fn kill(&mut self) -> Result<()> {
         match self.state() {
             NodeState::Running | NodeState::Paused => {}
+            // It stays down, like a node that has outlived the fault of its host until now.
+            NodeState::Died(_) if self.excuses.at(now()).is_some() => {
+                self.state = NodeState::Down;
+                return Ok(());
+            }
             other => return Err(self.cannot("be killed", &other)),
         }
         self.machine.act(&NodeAction::Kill)?;

@@ -18,7 +18,7 @@ use raftq_core::rules::Table;
 use raftq_core::rules::host_faults::HostFault;
 use raftq_core::rules::table::binding::Bound;
 use raftq_core::rules::table::steps::{Act, Bindings, Step, Wait};
-use raftq_core::rules::table::{Event, NodeBits, ProcessAction, ResolvedSides};
+use raftq_core::rules::table::{Event, Fault, NodeBits, ProcessAction, ResolvedSides};
 use raftq_results::event::Happened;
 use raftq_results::gap::Missing;
 use std::sync::Arc;
@@ -131,12 +131,22 @@ impl Controller {
                 }
                 return;
             }
-            // A request would otherwise overtake the cut that it is meant to meet.
-            if matches!(step.act, Some(Act::Fault { via: Some(_), .. })) && !self.is_in_force() {
+            if self.would_overtake(step) {
                 return;
             }
             self.begin_step(&file);
         }
+    }
+
+    /// Whether a step would take effect before an earlier one that it is meant to follow.
+    fn would_overtake(&self, step: &Step) -> bool {
+        let Some(Act::Fault { fault, via, .. }) = &step.act else { return false };
+        let fault = self.records[self.steps.faults[*fault]].fault();
+        if via.is_some() || is_maintenance(fault.action) {
+            return !self.is_in_force();
+        }
+        // A kill waits for its isolation, so a fault of the disk could meet the old process.
+        is_on_disk(fault) && self.is_isolating()
     }
 
     /// Whether all activations that have started apply to packets and hosts.
@@ -247,10 +257,9 @@ impl Controller {
         let fault = self.records[id].fault();
         let revives = matches!(fault.action, Start | Resume | Add | AddLearner | Promote);
         self.steps.has_removed |= fault.action == Remove && via.is_some();
-        // A hold may be meant for the next start.
-        let is_hold = fault.host.as_ref().is_some_and(HostFault::is_hold);
-        let nodes =
-            if revives || is_hold || via.is_some() { nodes } else { nodes & !self.nodes_out() };
+        let up = nodes & !self.nodes_out();
+        let is_for_next_start = up == 0 && is_on_disk(fault);
+        let nodes = if revives || is_for_next_start || via.is_some() { nodes } else { up };
         // The window is another one if the adapter does not offer the action.
         if nodes == 0 || !fault.window.by_switch() {
             return false;
@@ -269,7 +278,8 @@ impl Controller {
             let lasts = it.is_on_nodes() && it.state != State::Ending && it.via.is_none();
             lasts && takes_out(record.fault().action)
         });
-        let slow = self.jobs.iter().filter(|job| job.is_slow() && job.via.is_none());
+        let slow = self.jobs.iter().filter(|it| it.is_slow() && it.via.is_none());
+        let slow = slow.filter(|job| !is_maintenance(job.action));
         down.map(|(_, it)| it.nodes)
             .chain(slow.map(|job| 1 << job.node))
             .fold(0, |all, it| all | it)
@@ -312,6 +322,15 @@ impl Controller {
     fn note_step(&mut self, step: &Step, what: &str) {
         self.effects.push(Effect::Event(Happened::rule(self.t, &step.name, what)));
     }
+}
+
+/// These calls leave the process alone, and are repeated if a fault interrupts them.
+const fn is_maintenance(action: ProcessAction) -> bool {
+    matches!(action, ProcessAction::Compact | ProcessAction::Defragment)
+}
+
+fn is_on_disk(fault: &Fault) -> bool {
+    matches!(fault.host, Some(HostFault::Disk(_)))
 }
 
 /// Whether a job begins a fault of a disk, a clock or a limit.

@@ -67,6 +67,7 @@ impl Waiting {
             Wait::Packet(..) => "message",
             Wait::Event(_, event) => event.word(),
             Wait::Commit { .. } => "commit",
+            Wait::Done => "done",
             Wait::Healed => "heal",
         }
     }
@@ -129,7 +130,7 @@ impl Controller {
             }
             // It has a limit of its own.
             Wait::Healed => limit = Nanos::MAX,
-            Wait::Time | Wait::Commit { .. } => {}
+            Wait::Time | Wait::Done | Wait::Commit { .. } => {}
         }
         self.steps.last_wait = Some(index);
         self.steps.waiting = Some(Waiting::new(self.t, Some(index), wait, limit));
@@ -157,6 +158,8 @@ impl Controller {
             (Wait::Time, _) => format!("over after {seconds:.3} s"),
             (Wait::Healed, true) => format!("healed after {seconds:.3} s"),
             (Wait::Healed, false) => format!("not yet healed after {seconds:.3} s"),
+            (Wait::Done, true) => format!("done after {seconds:.3} s"),
+            (Wait::Done, false) => format!("not yet done after {seconds:.3} s"),
             (Wait::Packet(..), true) => format!("a packet {from}>{to} came after {seconds:.3} s"),
             (_, true) => format!("{word} came after {seconds:.3} s"),
             (_, false) => format!("no {word} within {seconds:.3} s"),
@@ -190,6 +193,7 @@ impl Controller {
                 self.t >= waiting.until
             }
             Wait::Packet(..) | Wait::Event(..) => waiting.reached.is_some(),
+            Wait::Done => self.is_in_force() && !self.has_jobs(),
             Wait::Commit { is_expected } => {
                 if is_starting && is_expected {
                     self.begin_expecting(waiting)?;

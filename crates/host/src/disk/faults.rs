@@ -6,6 +6,7 @@ use crate::{lock, notify};
 use fastrand::Rng;
 use nix::errno::Errno;
 use raftq_common::clock::now;
+use raftq_common::file_operations::{AFFECTED, FileOperation, HELD, TRACED};
 use raftq_common::host_fault::{Effect, IoFault, Operation};
 use raftq_core::rules::host_faults::{Notice, Remark};
 use std::cell::LazyCell;
@@ -14,6 +15,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Condvar, Mutex, PoisonError};
 use std::time::Duration;
+
+/// The most different operations that a trace lists.
+const TRACED_MAX: usize = 200;
 
 #[derive(Default)]
 pub(crate) struct Faults {
@@ -35,6 +39,7 @@ struct Active {
     /// The operations that have passed before a hang, or have counted for a hold.
     passed: u64,
     last: LastOperations,
+    traced: Vec<String>,
     /// With a rate: when the operations so far are through.
     busy_until: Duration,
 }
@@ -66,6 +71,7 @@ impl Faults {
             hits: 0,
             passed: 0,
             last: LastOperations::default(),
+            traced: Vec::new(),
             busy_until: now(),
         };
         lock(&self.state).active.insert(rule.to_owned(), active);
@@ -75,10 +81,11 @@ impl Faults {
     pub(crate) fn end(&self, rule: &str) -> Remark {
         let ended = lock(&self.state).active.remove(rule);
         self.changed.notify_all();
-        let Active { fault, hits, last, .. } = ended.filter(|it| it.hits > 0)?;
+        let Active { fault, hits, last, traced, .. } = ended.filter(|it| it.hits > 0)?;
         Some(match fault.effect {
-            Effect::Hold { .. } => format!("it held the last of: {last}"),
-            _ => format!("operations affected: {hits}"),
+            Effect::Hold { .. } => format!("{HELD}{last}"),
+            Effect::Trace => format!("{TRACED}{}", traced.join(", ")),
+            _ => format!("{AFFECTED}{hits}"),
         })
     }
 
@@ -108,7 +115,7 @@ impl Faults {
             let is_named = || {
                 (of.contains(&operation)
                     || (operation.is_write() && of.contains(&Operation::Write)))
-                    && files.as_ref().is_none_or(|it| matches(it, &path))
+                    && files.as_ref().is_none_or(|it| matches(it, or_dot(&path)))
             };
             let is_hit = match *effect {
                 Effect::HangAfter(count) if active.passed < count => {
@@ -118,7 +125,7 @@ impl Faults {
                 Effect::HangAfter(_) => operation != Operation::Read,
                 Effect::Hold { .. } if active.hits > 0 || is_released => false,
                 Effect::Hold { nth, .. } => {
-                    let path = if path.as_os_str().is_empty() { Path::new(".") } else { &path };
+                    let path = or_dot(&path);
                     active.last.add(operation, path);
                     let is_file = files.as_ref().is_none_or(|it| matches(it, path));
                     active.passed += u64::from(of.contains(&operation) && is_file);
@@ -132,6 +139,14 @@ impl Faults {
             match *effect {
                 Effect::Error(times) if active.hits >= times => continue,
                 Effect::Error(_) => fails = true,
+                Effect::Trace => {
+                    let path = or_dot(&path).to_string_lossy();
+                    let one = FileOperation::new(operation, &path).to_string();
+                    let is_new = !path.ends_with(super::REMOVED) && !active.traced.contains(&one);
+                    if is_new && active.traced.len() < TRACED_MAX {
+                        active.traced.push(one);
+                    }
+                }
                 Effect::Hang | Effect::HangAfter(_) => delays.push((rule.clone(), Duration::MAX)),
                 Effect::Hold { is_after, .. } => holds.push((rule.clone(), is_after)),
                 Effect::Slow { by, jitter, rate } => {
@@ -185,6 +200,11 @@ impl Faults {
         let waited = self.changed.wait_timeout_while(lock(&self.state), delay, |it| it.lasts(rule));
         waited.unwrap_or_else(PoisonError::into_inner).0.is_released
     }
+}
+
+/// The data directory itself has an empty path.
+fn or_dot(path: &Path) -> &Path {
+    if path.as_os_str().is_empty() { Path::new(".") } else { path }
 }
 
 impl State {

@@ -32,7 +32,7 @@ impl Inodes {
     /// Its path from the data directory, for patterns.
     pub(super) fn name(&self, inode: INodeNo) -> PathBuf {
         let whole = |inode| self.path(inode).and_then(fs::read_link).unwrap_or_default();
-        whole(inode).strip_prefix(whole(INodeNo::ROOT)).map(Path::to_owned).unwrap_or_default()
+        whole(inode).strip_prefix(whole(INodeNo::ROOT)).unwrap_or(Path::new(super::REMOVED)).into()
     }
 
     pub(super) fn look_up(&self, path: &Path) -> io::Result<FileAttr> {

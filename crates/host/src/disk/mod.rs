@@ -64,6 +64,9 @@ const PAGE: usize = 4096;
 /// Below the layer, the directories for what the node sees, and for what it has removed.
 const DIRECTORIES: [&str; 2] = ["data", "removed"];
 
+/// How the path of an open file ends that has no name any more, as in `/proc`.
+const REMOVED: &str = "(deleted)";
+
 pub(crate) struct Disk {
     pub(crate) faults: Arc<Faults>,
     directory: PathBuf,

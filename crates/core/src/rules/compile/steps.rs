@@ -312,6 +312,7 @@ impl<'c, 's, 'l> Compiler<'c, 's, 'l> {
             }
             Awaited::Commit => Wait::Commit { is_expected: false },
             Awaited::ExpectedCommit => Wait::Commit { is_expected: true },
+            Awaited::Done => Wait::Done,
             Awaited::Healed => Wait::Healed,
         })
     }

@@ -26,6 +26,7 @@ pub(crate) const SIDES: &[&str] = &["from", "to", "between"];
 /// The step that ends an episode.
 const HEAL: &str = "heal";
 const COMMIT: &str = "commit";
+const DONE: &str = "done";
 const PAUSE: &str = "pause";
 
 /// One step.
@@ -49,6 +50,7 @@ pub(in crate::rules) enum Awaited {
     Packet(Box<RuleEntry>),
     Commit,
     ExpectedCommit,
+    Done,
     Healed,
 }
 
@@ -177,8 +179,11 @@ fn until(reader: &mut Reader<'_>, node: &Node) -> Option<At<Awaited>> {
         if is_word(text, COMMIT) {
             return Some(At { value: Awaited::Commit, span });
         }
+        if is_word(text, DONE) {
+            return Some(At { value: Awaited::Done, span });
+        }
         let events = Event::WORDS.iter().map(|(word, event)| (*word, Some(*event)));
-        let event = reader.one_of(node, events.chain([(COMMIT, None)]))?.value?;
+        let event = reader.one_of(node, events.chain([(COMMIT, None), (DONE, None)]))?.value?;
         return Some(At { value: Awaited::Event(event), span });
     }
     let object = reader.object(node, "`until`", &[SIDES, conditions::KEYS].concat())?;
@@ -235,7 +240,7 @@ forms!(StepEntry, "Step", |generator| {
             "load": { "description": "The clients send no request.", "const": PAUSE },
             "until": {
                 "description": "What ends the step, and with it its rule or fault.",
-                "anyOf": [generator.subschema_for::<Event>(), { "const": COMMIT }, packet],
+                "anyOf": [generator.subschema_for::<Event>(), { "enum": [COMMIT, DONE] }, packet],
             },
             "expect": {
                 "description": "As `until`, but `progress` is violated if it does not come.",

@@ -93,6 +93,8 @@ pub enum Wait {
     },
     /// All members are back, and have the same data.
     Healed,
+    /// All actions on nodes that were ordered are carried out.
+    Done,
 }
 
 /// The links of a step.
@@ -176,7 +178,7 @@ impl Wait {
         match self {
             Self::Commit { .. } => true,
             Self::Event(_, event) => event.is_of_harness(),
-            Self::Time | Self::Packet(..) | Self::Healed => false,
+            Self::Time | Self::Done | Self::Packet(..) | Self::Healed => false,
         }
     }
 }

@@ -111,6 +111,7 @@ enum Kind {
     Hang,
     Error,
     Damage,
+    Trace,
 }
 
 impl Word for Kind {
@@ -119,6 +120,7 @@ impl Word for Kind {
         ("hang", Self::Hang),
         ("error", Self::Error),
         ("damage", Self::Damage),
+        ("trace", Self::Trace),
     ];
 }
 
@@ -155,6 +157,7 @@ fn read(reader: &mut Reader<'_>, node: &Node) -> Option<Written> {
         return Some(Written::Host(match reader.word(node)?.value {
             Kind::Full => HostFault::Disk(DiskFault::Full),
             Kind::Hang => io(Some(vec![Operation::Write, Operation::Sync]), None, Effect::Hang),
+            Kind::Trace => io(Some(vec![Operation::Write, Operation::Sync]), None, Effect::Trace),
             Kind::Error => io(None, None, Effect::Error(u64::MAX)),
             Kind::Damage => {
                 HostFault::Damage(Damage { how: FileDamage::Flip, files: None, count: None })
@@ -266,6 +269,7 @@ fn io_shown(IoFault { of, files, effect }: &IoFault) -> String {
     let of: Vec<&str> = of.iter().map(|it| it.word()).collect();
     let of = format!("{} of {}", of.join(", "), files.as_deref().unwrap_or("all files"));
     let what = match *effect {
+        Effect::Trace => return "trace".into(),
         Effect::Hang => return "hang".into(),
         Effect::HangAfter(count) => return format!("hang after {count}x {of}"),
         Effect::Hold { nth, is_after } => {
@@ -313,6 +317,7 @@ impl Fault for DiskFault {
             Effect::Hang | Effect::HangAfter(_) | Effect::Hold { .. } => Impact::Out,
             Effect::Slow { by, jitter, rate: None } => Impact::Slow((by + jitter).into()),
             Effect::Slow { .. } => Impact::Slow(Nanos::MAX),
+            Effect::Trace => Impact::Slow(Nanos::ZERO),
             Effect::Error(_) => Impact::Doubtful,
         };
         Properties { needs: Needs::Layer, may_be_fatal: matches!(effect, Effect::Error(_)), impact }
