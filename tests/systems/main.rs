@@ -21,6 +21,7 @@ mod inputs;
 mod labs;
 mod loopback;
 mod lost;
+mod member_lists;
 mod metrics;
 mod moving;
 mod own_raft;

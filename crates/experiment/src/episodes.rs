@@ -4,7 +4,7 @@
 //! with their evidence.
 
 use super::catch_up::{CatchUp, EXTENSION};
-use super::{Experiment, loads, replicas};
+use super::{Experiment, loads, member_lists, replicas};
 use raftq_common::Error;
 use raftq_common::check::CheckName;
 use raftq_common::clock::{now, pause, since};
@@ -49,6 +49,7 @@ pub(super) struct Episodes {
     gate: Gate,
     /// Not if the time without writes would be held against the cluster.
     compares_replicas: bool,
+    compares_members: bool,
     histories: Vec<PathBuf>,
     budget: Budget,
     epoch: Duration,
@@ -87,6 +88,7 @@ impl Episodes {
             compares_replicas: !run.scenario.limits_outages()
                 && run.wants(CheckName::Replicas)
                 && cluster.adapter().has(Extra::Digest),
+            compares_members: run.wants(CheckName::Replicas) && run.running.is_none(),
             histories: (0..run.scenario.loads.len()).map(|i| loads::path(run, i)).collect(),
             budget: run.budget,
             epoch,
@@ -155,7 +157,11 @@ impl Episodes {
         self.await_catching_up(stop)?;
         self.known().behind_since = None;
         self.known().catch_up.reset();
-        closed.map_or(Ok(()), |_closed| self.compare_replicas(stop))
+        closed.map_or(Ok(()), |_closed| self.compare_replicas(stop))?;
+        if !self.compares_members {
+            return Ok(());
+        }
+        self.wait(stop, || self.limit, || member_lists::difference(&self.cluster, &self.members()))
     }
 
     /// Waits until each member has a new write, and without `local_read` until all have one leader.

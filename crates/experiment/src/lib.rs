@@ -18,6 +18,7 @@ mod interrupt;
 pub mod judge;
 pub mod leader;
 pub mod loads;
+mod member_lists;
 pub mod node_states;
 pub mod notes;
 pub mod partitions;

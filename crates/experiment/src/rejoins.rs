@@ -113,7 +113,9 @@ impl RunState<'_> {
             if let Some(now) = self.mend(cluster)? {
                 (began, nodes.since) = (now, clock::now_ns().into());
             }
-            let is_late = self.is_late(cluster, began, limit) || !has_recovered;
+            // The steps may have used up the time, but each node has to be asked once more.
+            let were_asked = since(self.epoch) - asked > BRIEFLY.0;
+            let is_late = (were_asked && self.is_late(cluster, began, limit)) || !has_recovered;
             let absences = cluster.clients().inside(|| nodes.absences(has_recovered, is_late))?;
             let advances = absences.iter().all(|it| matches!(it, Absence::CatchingUp(_)));
             let is_extended =

@@ -1,7 +1,7 @@
 //! The check `replicas`: whether all nodes have the same data at the end.
 
-use super::Experiment;
 use super::loads::LoadResults;
+use super::{Experiment, member_lists};
 use raftq_common::check::CheckName;
 use raftq_harness::adapter::Adapter;
 use raftq_harness::check::shortened;
@@ -69,7 +69,15 @@ pub(super) fn check(
         |nodes: &[usize]| nodes.iter().map(|&i| cluster.name(i)).collect::<Vec<_>>().join(", ");
     // Nodes that are missing are the subject of `rejoins`.
     let open = CheckVerdict::NotMade;
-    let (verdict, detail) = match cluster.clients().inside(|| comparison.run())? {
+    let compared = cluster.clients().inside(|| comparison.run())?;
+    // The members of a running cluster are part of its steady state.
+    let members = || member_lists::lasting_difference(cluster, &comparison.nodes, limit);
+    let has_members =
+        compared == Compared::Same && run.running.is_none() && adapter.lists_members();
+    if has_members && let Some(detail) = cluster.clients().inside(members)? {
+        return Ok(Some(Checked::new(CheckName::Replicas, (CheckVerdict::Violated, detail))));
+    }
+    let (verdict, mut detail) = match compared {
         Compared::Different(all) => {
             let shown = all.iter().take(SHOWN).map(|one| describe(one, cluster, loads));
             let more = (all.len() > SHOWN).then(|| format!("and {} more", all.len() - SHOWN));
@@ -101,6 +109,9 @@ pub(super) fn check(
             )
         }
     };
+    if has_members {
+        detail += &cluster.clients().inside(|| member_lists::remark(cluster, &comparison.nodes))?;
+    }
     Ok(Some(Checked { check: CheckName::Replicas, verdict, detail }))
 }
 
