@@ -14,7 +14,7 @@ SCENARIOS := sanity clients restart partition slow flaky wan pause membership sn
 	power disk clock pressure bridge watch workloads ids queue
 
 # The targets that need each group of tools/setup.sh.
-GROUPS := cargo host etcd test user long dev labs bare bench dist fuzz mutants stock
+GROUPS := cargo host etcd test user long dev labs bare bench dist fuzz mutants etcd-mutants stock
 need.cargo := build build-raftq build-bench install clean-host test-docs test-simulation lint-rust \
 	lint-text bench-check bench-decode bench-table
 need.host := setup-host demo bench-long
@@ -22,7 +22,7 @@ need.etcd := demo-etcd
 need.test := setup-test test test-quick tests-built
 need.user := setup finds $(FINDS:%=find-%) $(SCENARIOS:%=test-%) test-upgrade test-bugs test-bugs-wire \
 	test-healthy test-busy test-all bench bench-clients bench-fleet bench-disk bench-hunt bench-bugs \
-	bench-mutants bench-shrink bench-fixes bench-several bench-busy
+	bench-mutants bench-etcd-mutants bench-real bench-shrink bench-fixes bench-several bench-busy
 need.long := test-timing test-mistakes test-endings test-deaths test-steady
 need.dev := setup-dev check lint lint-scripts lint-web test-fleet page pictures
 need.labs := setup-labs setup-systems test-labs test-systems
@@ -31,11 +31,12 @@ need.bench := setup bench
 need.dist := setup-dist dist $(if $(RAFTQ),,test-stock)
 need.fuzz := fuzz
 need.mutants := bench-mutants
+need.etcd-mutants := bench-etcd-mutants
 need.stock := test-stock
 
 goals = $(filter $1,$(MAKECMDGOALS))
 NEEDED := $(foreach group,$(GROUPS),$(if $(call goals,$(need.$(group))),$(group))) \
-	$(if $(call goals,finds test-busy bench-hunt),$(FINDS:%=find-%),$(call goals,find-%)) \
+	$(if $(call goals,finds test-busy bench-hunt bench-real),$(FINDS:%=find-%),$(call goals,find-%)) \
 	$(if $(call goals,test-systems test-steady test-healthy test-all),$(DOWNLOADED:%=get-%))
 WITH_SETUP := $(sort $(foreach group,$(GROUPS),$(need.$(group))))
 
@@ -109,6 +110,8 @@ help-all: help
 	@echo 'make bench-hunt       how soon raftq hunt finds known bugs (SEEDS=n LIMIT=seconds BUGS=names JOBS=n)'
 	@echo 'make bench-bugs       which bugs of examples/own-raft it finds (the same variables)'
 	@echo 'make bench-mutants    which mutants of hashicorp/raft it finds (the same variables)'
+	@echo 'make bench-etcd-mutants  the same for mutants of etcd'
+	@echo 'make bench-real       hunts for ten bugs of unmodified releases (LIMIT=seconds BUGS=names)'
 	@echo 'make bench-shrink     how well raftq shrink reduces five of them (BUGS=names)'
 	@echo 'make bench-fixes      ten of them from the hunt to the proof of their fix (SEED=n BUGS=names)'
 	@echo 'make bench-several    the finds of hunts with three of them at once (BUGS=names)'
@@ -280,6 +283,17 @@ bench-mutants: build-raftq
 	@tools/run.sh root bench/hunt_bugs.py --mutants --raftq $(TARGET)/release/raftq \
 		--out $(TARGET)/hunt-mutants/$$(date +%Y%m%dT%H%M%S) --for $(or $(LIMIT),120) \
 		--seeds $$(seq -s, $(or $(SEEDS),3)) --parallel $(or $(JOBS),1) $(BUGS)
+
+bench-etcd-mutants: build-raftq
+	@bench/mutants/etcd/build.sh
+	@tools/run.sh root bench/hunt_bugs.py --etcd --raftq $(TARGET)/release/raftq \
+		--out $(TARGET)/hunt-etcd-mutants/$$(date +%Y%m%dT%H%M%S) --for $(or $(LIMIT),300) \
+		--seeds $$(seq -s, $(or $(SEEDS),1)) --parallel $(or $(JOBS),1) $(BUGS)
+
+bench-real: build-raftq
+	@finds/get.sh $(FINDS)
+	@tools/run.sh root bench/real_bugs.py --raftq $(TARGET)/release/raftq \
+		--out $(TARGET)/real-bugs/$$(date +%Y%m%dT%H%M%S) --for $(or $(LIMIT),600) $(BUGS)
 
 bench-shrink: build-raftq
 	@tools/run.sh root bench/shrink_bugs.py --raftq $(TARGET)/release/raftq \

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures which deliberate bugs `raftq hunt` finds, and how soon.
 
-They are those of examples/own-raft, or the mutants of hashicorp/raft in bench/mutants.
+They are those of examples/own-raft, or the mutants of hashicorp/raft or etcd in bench/mutants.
 Arguments after `--` are passed to each hunt. The exit code is 1 after a false alarm or an error.
 """
 
@@ -24,6 +24,7 @@ from typing import Literal
 
 EXAMPLE = Path(__file__).resolve().parent.parent / "examples" / "own-raft"
 MUTANTS = Path(__file__).resolve().parent / "mutants" / "mutants.tsv"
+ETCD = MUTANTS.parent / "etcd" / "mutants.tsv"
 CORRECT = "none"
 
 Outcome = Literal["found", "late", "missed", "holds", "false alarm", "error"]
@@ -77,6 +78,7 @@ def main() -> int:
 
 def parse_arguments(words: list[str]) -> argparse.Namespace:
     table = MUTANTS if "--mutants" in words else EXAMPLE / "bugs.tsv"
+    table = ETCD if "--etcd" in words else table
     sets = {name: row.get("set", "mutants") for name, row in read_table(table).items()}
     parser = argparse.ArgumentParser(description=__doc__, allow_abbrev=False)
     add = parser.add_argument
@@ -95,6 +97,7 @@ def parse_arguments(words: list[str]) -> argparse.Namespace:
         help="all bugs of this set (repeatable)",
     )
     add("--mutants", action="store_true", help="hunt the mutants, which build.sh has built")
+    add("--etcd", action="store_true", help="hunt the mutants of etcd")
     add("--raftq", default="raftq", metavar="PATH", help="the binary [default: raftq]")
     add("--for", dest="limit", type=positive, default=90, metavar="SECONDS", help="[default: 90]")
     add("--seeds", type=seed_list, default="1", help="[default: 1]")
@@ -155,7 +158,10 @@ def run_all(hunts: list[Hunt], args: argparse.Namespace) -> Generator[Result, No
 def target(hunt: Hunt, args: argparse.Namespace) -> list[str]:
     """The adapter, and the arguments that choose the bug."""
     trace = hunt.path(".trace")
-    if args.mutants:
+    if args.etcd:
+        own = [f"--mutant={hunt.bug}", f"--mutant-trace={trace}"]
+        adapter = ["etcd:mutants:quick"]
+    elif args.mutants:
         reads = read_table(MUTANTS).get(hunt.bug, {}).get("reads", "barrier")
         own = [f"-mutant={hunt.bug}", f"-reads={reads}", f"-mutant-trace={trace}"]
         # The library itself does not survive these faults.

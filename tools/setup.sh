@@ -13,7 +13,7 @@
 #              downloaded), ssh with a server that is not started, linters, the clients' packages
 #   labs       dev, Docker and Kubernetes
 #   get-NAME   only lists a system that `raftq get` is going to download after the build
-#   bare, bench, dist, find-NAME, fuzz, mutants, stock: what the make targets with these words need
+#   bare, bench, dist, find-NAME, fuzz, mutants, etcd-mutants, stock: for the targets with these words
 set -eu
 cd "$(dirname "$0")/.."
 . tools/lib.sh
@@ -51,7 +51,7 @@ wanted() {
             programs="$programs rpm:rpmbuild mmdebstrap:mmdebstrap umoci:umoci jq:jq xz-utils:xz"
             programs="$programs gcc-aarch64-linux-gnu:aarch64-linux-gnu-gcc"
             ;;
-        --list | cargo | etcd | labs | get-* | find-* | fuzz | mutants) ;;
+        --list | cargo | etcd | labs | get-* | find-* | fuzz | mutants | etcd-mutants) ;;
         *) die "setup: there is no group \`$group\`; the top of tools/setup.sh lists them." ;;
         esac
     done
@@ -138,6 +138,7 @@ plan_later_downloads() {
         find-*) finds/get.sh "${group#find-}" ;;
         get-*) plan_get "${group#get-}" ;;
         mutants) bench/mutants/build.sh ;;
+        etcd-mutants) bench/mutants/etcd/build.sh ;;
         fuzz)
             as_user rustup toolchain list 2>/dev/null | grep -q '^nightly-[a-z]' ||
                 plan '~/.rustup' 'the nightly toolchain'

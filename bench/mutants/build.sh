@@ -28,6 +28,6 @@ as_user rm -rf "$into/src"
 as_user mkdir -p "$into/$library" "$into/src/server"
 as_user cp "$debian/$library"/*.go "$into/$library"
 as_user cp adapters/hashicorp/*.go bench/mutants/reads.go "$into/src/server"
-as_user python3 bench/mutants/mutate.py "$into/$library" "$into/src/server"
+as_user python3 bench/mutants/mutate.py hashicorp "$into/$library" "$into/src/server"
 as_user env GO111MODULE=off GOFLAGS= CGO_ENABLED=0 "GOPATH=$PWD/$into:$debian" \
     go build -o "$into/raftq-mutants" server

@@ -1,6 +1,9 @@
-"""mutate.py LIBRARY SERVER: applies server.edit and edits/*.edit to copies of the two sources.
+"""Applies server.edit and edits/*.edit to a copy of a source.
 
-An edit has three parts, and a file may have several edits:
+    mutate.py hashicorp LIBRARY SERVER
+    mutate.py etcd SOURCE
+
+An edit has three parts, and a file may have several edits and comments (`#`):
 
     @ FILE FUNCTION     FILE is in the library, or server/FILE
     = ANCHOR            a piece of one line, which occurs once in that function
@@ -14,11 +17,14 @@ unchanged source, so no file depends on another.
 import re
 import sys
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import NamedTuple
 
 HERE = Path(__file__).parent
+
+# Returns the path of a FILE, and how that file refers to the package of mutant.go.
+Locate = Callable[[str], tuple[Path, str]]
 
 
 class Change(NamedTuple):
@@ -28,20 +34,20 @@ class Change(NamedTuple):
     origin: str
 
 
-def changes_of(file: Path, library: Path, server: Path) -> Iterator[tuple[Path, Change]]:
-    for edit in re.split(r"^@ ", file.read_text(), flags=re.MULTILINE)[1:]:
+def changes_of(file: Path, locate: Locate) -> Iterator[tuple[Path, Change]]:
+    for edit in re.split(r"(?m)^@ ", re.sub(r"(?m)^#.*\n", "", file.read_text()))[1:]:
         place, anchor, *lines = edit.strip().splitlines()
         (name, function), anchor = place.split(), anchor[2:]
-        home, prefix = (server, "raft.") if name.startswith("server/") else (library, "")
-        path = home / Path(name).name
+        path, prefix = locate(name)
         source = path.read_text()
-        body = re.search(rf"(?ms)^func (\([^)]*\) )?{function}\(.*?^}}", source)
-        if not body or body[0].count(anchor) != 1:
+        bodies = re.finditer(rf"(?ms)^func (\([^)]*\) )?{function}\(.*?^}}", source)
+        having = [body for body in bodies if anchor in body[0]]
+        if sum(body[0].count(anchor) for body in having) != 1:
             sys.exit(f"{file.name}: `{anchor}` is not exactly once in {place}")
         text = "\n".join(line[2:] for line in lines).replace("$0", anchor)
         text = text.replace("WRONG(", f'{prefix}Wrong("{file.stem}", ')
         text = re.sub(r"\bON\b", f'({prefix}Mutant == "{file.stem}")', text)
-        start = source.index(anchor, body.start())
+        start = source.index(anchor, having[0].start())
         end = start + len(anchor)
         if lines[0][0] != "+":
             is_before = lines[0][0] == "<"
@@ -61,18 +67,38 @@ def apply(path: Path, changes: list[Change]) -> None:
     path.write_text(source)
 
 
-def main() -> None:
-    library, server = map(Path, sys.argv[1:])
-    mutants = sorted(HERE.glob("edits/*.edit"))
+def mutate(folder: Path, locate: Locate, package: Path) -> list[Path]:
+    """Applies the edits of a folder, and adds its mutant.go. Returns the changed files."""
+    mutants = sorted(folder.glob("edits/*.edit"))
     by_file: dict[Path, list[Change]] = defaultdict(list)
-    for file in [HERE / "server.edit", *mutants]:
-        for path, change in changes_of(file, library, server):
+    for file in [folder / "server.edit", *mutants]:
+        for path, change in changes_of(file, locate):
             by_file[path].append(change)
     for path, changes in by_file.items():
         apply(path, changes)
     names = " ".join(file.stem for file in mutants)
-    (library / "mutant.go").write_text((HERE / "mutant.go").read_text().replace("NAMES", names))
+    package.mkdir(exist_ok=True)
+    (package / "mutant.go").write_text((folder / "mutant.go").read_text().replace("NAMES", names))
+    return list(by_file)
+
+
+def hashicorp(library: Path, server: Path) -> None:
+    def locate(name: str) -> tuple[Path, str]:
+        home, prefix = (server, "raft.") if name.startswith("server/") else (library, "")
+        return home / Path(name).name, prefix
+
+    mutate(HERE, locate, library)
+
+
+def etcd(root: Path) -> None:
+    for path in mutate(HERE / "etcd", lambda name: (root / name, "mutant."), root / "pkg/mutant"):
+        if "mutant." in (source := path.read_text()):
+            with_import = r'\g<0>; import "go.etcd.io/etcd/pkg/mutant"'
+            path.write_text(re.sub(r"(?m)^package \w+$", with_import, source, count=1))
 
 
 if __name__ == "__main__":
-    main()
+    if sys.argv[1] == "etcd":
+        etcd(Path(sys.argv[2]))
+    else:
+        hashicorp(*map(Path, sys.argv[2:]))
