@@ -114,3 +114,18 @@ operations:
 
 extras:
   local_read: { get: '/v1/var/{{ key | replace(".", "~") }}?namespace={{ connect.namespace | percent }}&stale', answers: *value }
+
+# No `add` or `remove`: members follow the gossip, so a leader takes a removed server back, even a stopped one.
+admin:
+  transfer:
+    put: /v1/operator/raft/transfer-leadership?address={{ target.peer }}
+    answers: [{ when: status == 200, is: done }, *unsure]
+
+variants:
+  # Snapshots are frequent enough for a short experiment to see some.
+  small-log:
+    node:
+      more_args: ['-config={{ node.data }}/small-log.hcl']
+      files:
+        small-log.hcl: |
+          server { raft_snapshot_threshold = 10, raft_snapshot_interval = "500ms", raft_trailing_logs = 10 }

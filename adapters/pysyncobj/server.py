@@ -140,6 +140,8 @@ def hand_over(peer):
     which under load is most of the time."""
     begin = time.monotonic()
     while True:
+        if not status()["leads"]:
+            raise Failed(FAIL_REASON.NOT_LEADER)
         try:
             return wait(cluster.transferLeadership, peer)
         except Failed:

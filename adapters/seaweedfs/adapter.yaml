@@ -92,3 +92,17 @@ extras:
     answers:
       - { when: status == 201, value: "first.body.fid[:-8]" }
       - { is: unknown }
+
+# No `small-log` or `compact`: a master has no setting and no request for snapshots.
+# No `add` or `remove`: a new node would be without its volumes, so their ids may be given out again.
+variants:
+  # Its second implementation of Raft, whose messages raftq does not read. Only this one has transfers.
+  hashicorp:
+    protocol: null
+    node: { more_args: [-raftHashicorp] }
+    admin:
+      transfer:
+        grpc: master_pb.Seaweed/RaftLeadershipTransfer
+        socket: "{{ node.peer }}"
+        body: { target_id: "{{ target.client }}", target_address: "{{ target.peer }}" }
+        answers: [{ when: ok, is: done }]
