@@ -45,3 +45,50 @@ load: { workload: set, clients: 1, rate: 20 }\nwarm_up: 300ms\nsettle: 100ms\nst
     edit(&at.join("s.yaml"), " }\n  - { end:", ", end:");
     must_say(at, "lint s.yaml", 4, "this hold would end as soon as it is reached");
 }
+
+#[test]
+fn a_hunt_learns_the_file_operations_and_finds_a_bug_between_two() {
+    let directory = project();
+    let at = directory.path();
+    edit(&at.join("server.py"), "\".new\", \"wb\"", "\".new\", \"xb\"");
+    let hunt = "hunt ./adapter.yaml:described --moves operation --first --seed 1 -j2 --out h \
+                --without power_failure,failed_sync,cut,compact,replace,learner,transfer";
+    must_say(at, hunt, 1, "was held at the last of: ");
+    let page = fs::read_to_string(at.join("h/hunt.html")).expect("a page");
+    for part in ["FileExistsError", "before rename of", "title=\"violated\"", "left out, or not"] {
+        assert!(page.contains(part), "{part} is not in {page}");
+    }
+}
+
+#[test]
+fn a_step_cuts_the_power_in_a_compaction_which_is_then_repeated() {
+    let directory = project();
+    let at = directory.path();
+    let scenario = "cluster: { adapter: ./adapter.yaml, sync_after_start: true }
+load: { workload: set, clients: 1, rate: 20 }\nwarm_up: 300ms\nsettle: 100ms\nsteps:
+  - heal
+  - { node: n2, do: { disk: { hold: { before: rename, files: snapshot } } } }
+  - { node: n2, do: compact }
+  - { until: disk_held }
+  - { node: n2, do: power_failure, for: 50ms }
+  - { name: last, until: done }";
+    fs::write(at.join("s.yaml"), scenario).expect("a scenario");
+    must_say(at, "run s.yaml --out r", 0, "holds");
+    let events = fs::read_to_string(at.join("r/events.jsonl")).expect("its events");
+    let order = ["n2 power_failure done", "n2 compact done", "\"last\""];
+    assert!(order.map(|it| events.find(it).expect(it)).is_sorted(), "{events}");
+}
+
+#[test]
+fn a_kill_keeps_a_node_down_that_a_failed_write_has_ended() {
+    let directory = project();
+    let at = directory.path();
+    let scenario = "cluster: { adapter: 'etcd:quick' }
+load: { workload: set, clients: 1, rate: 20 }\nwarm_up: 300ms\nsettle: 100ms\nsteps:
+  - { let: { a: leader }, node: a, do: { disk: { error: write } } }
+  - { until: leader_elected }
+  - { node: a, do: kill }
+  - { until: done }";
+    fs::write(at.join("s.yaml"), scenario).expect("a scenario");
+    must_say(at, "run s.yaml", 0, "exited by itself");
+}

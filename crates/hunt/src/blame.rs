@@ -12,9 +12,12 @@ pub(super) type Faults = BTreeSet<Fault>;
 
 /// Faults with bugs of their own. The first of a family is its name. If an episode has several
 /// families, the first is blamed.
-const FAMILIES: [&[Fault]; 9] = [
+const FAMILIES: [&[Fault]; 12] = [
     &[Fault::FirstStart],
     &[Fault::FailedSync],
+    &[Fault::FailedWrite],
+    &[Fault::FullDisk],
+    &[Fault::TornWrite],
     &[Fault::PowerFailure],
     &[Fault::Replace, Fault::Learner],
     &[Fault::Upgrade],
@@ -50,9 +53,16 @@ fn of_action(action: &Value) -> Faults {
         "restart" | "rolling" => Some(Fault::Kill),
         word => Fault::named(word),
     };
+    let error = &action["disk"]["error"];
+    let is_write = error["of"].as_str().is_some_and(|it| !["sync", "syncs", "read"].contains(&it));
     match action {
         Value::Array(all) => all.iter().flat_map(of_action).collect(),
-        Value::Object(_) if action.pointer("/disk/error").is_some() => [Fault::FailedSync].into(),
+        _ if is_write || error == "write" => [Fault::FailedWrite].into(),
+        _ if !error.is_null() => [Fault::FailedSync].into(),
+        _ if action["disk"] == "full" => [Fault::FullDisk].into(),
+        _ if !action["power_failure"]["torn"].is_null() => {
+            [Fault::TornWrite, Fault::PowerFailure].into()
+        }
         Value::Object(all) => all.keys().filter_map(|key| named(key)).collect(),
         other => other.as_str().and_then(named).into_iter().collect(),
     }

@@ -1,8 +1,8 @@
 //! `raftq hunt`: runs one plan after the other, and keeps the violations.
 
-mod adapt;
 mod confirm;
 mod record;
+mod repeated_finds;
 mod resume;
 
 use super::fault::{self, Fault};
@@ -12,8 +12,7 @@ use super::move_choice::MoveSelection;
 use super::runs::{Ended, Runs, violated};
 use super::space::{Plan, Space};
 use super::state::{State, whole_line};
-use super::{episodes, page, survey};
-use adapt::adapt;
+use super::{episodes, page, pairs, survey};
 use confirm::Suspicions;
 use fastrand::Rng;
 use raftq_common::clock::{now, since};
@@ -33,6 +32,7 @@ use raftq_results::outcome::BAD_INPUT;
 use raftq_results::stored_run::StoredRun;
 use raftq_results::verdict_stored::Summary;
 use raftq_scenario::{Replacements, Scenario, is_scenario};
+use repeated_finds::avoid_repeats;
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -40,6 +40,7 @@ use std::time::Duration;
 /// How often a node is probed during an election, and the longest time between two probes. More
 /// would take the CPU time of further clusters.
 const POLLS: u64 = 10;
+const POLLS_OF_PAIRS: u64 = 3;
 const POLL_MAX_MS: u64 = 250;
 
 /// A hunt ends after this many runs in a row without a result, or its first two.
@@ -81,7 +82,7 @@ pub struct Hunt {
 impl Hunt {
     /// Hunts, and prints the result. Returns the exit code.
     pub fn run(&self, status: &mut Status) -> Result<u8, Error> {
-        self.choice.check()?;
+        self.choice.check(&pairs::names::all())?;
         let mut space = self.space()?;
         let Some((wanted, options)) = &self.running else {
             return self.search(&mut space, status, &[]);
@@ -106,7 +107,8 @@ impl Hunt {
         (space, state): (&Space, &State),
         left: Duration,
     ) -> Result<(), Error> {
-        let poll_ms = (state.election_ms().unwrap_or(0) / POLLS).min(POLL_MAX_MS);
+        let polls = if plan.pairs.is_empty() { POLLS } else { POLLS_OF_PAIRS };
+        let poll_ms = (state.election_ms().unwrap_or(0) / polls).min(POLL_MAX_MS);
         runs.pace = Some(Pace { episodes_for: left, poll_every: Duration::from_millis(poll_ms) });
         runs.options.clear();
         if let Some((wanted, own)) = &self.running {
@@ -125,12 +127,12 @@ impl Hunt {
         left: Duration,
         rng: &mut Rng,
     ) -> Result<Option<Plan>, Error> {
-        let plan = space.plan(&mut state.measured(left), &self.choice, rng)?;
+        let plan = space.next_run(state.measured(left), &self.choice, rng)?;
         let has_left_out = !state.found.is_empty() && !state.adjustments.is_empty();
         if plan.is_none() && !has_left_out {
             return Err(Error::input_with_hint(
                 "none of the moves is possible with this adapter and these faults",
-                "name other --moves, or fewer faults in --without",
+                "name other --moves, or fewer faults in --without; most moves need three nodes",
             ));
         }
         if plan.is_none() {
@@ -176,13 +178,13 @@ impl Hunt {
         for old in described.filter_map(|it| it.scenario.pointer_mut("/cluster/protocol")) {
             old.clone_from(&space.setups[0]["cluster"]["protocol"]);
         }
-        adapt(space, &mut state, status);
+        avoid_repeats(space, &mut state, status);
         Ok((state, runs, before))
     }
 
     /// Draws the conclusions from a new result, and writes the files.
     fn save(&self, space: &mut Space, state: &mut State, status: &mut Status) -> Result<(), Error> {
-        adapt(space, state, status);
+        avoid_repeats(space, state, status);
         state.sources.accept(&self.out.join(survey::FILE));
         state.save(&self.out)?;
         page::save(state, &self.out)
@@ -424,9 +426,8 @@ impl Hunt {
             _ => Space::of_adapter(&self.target, &self.args)?,
         };
         space.faults.retain(|fault| self.without.iter().all(|it| Fault::named(it) != Some(*fault)));
-        if !space.faults.contains(&Fault::PowerFailure) {
-            space.faults.retain(|fault| !matches!(fault, Fault::FirstStart | Fault::StrictDisk));
-        }
+        let wanted = space.faults.clone();
+        space.faults.retain(|fault| fault.base().is_none_or(|base| wanted.contains(&base)));
         space.is_quick &= !self.keeps_timeouts;
         Ok(space)
     }

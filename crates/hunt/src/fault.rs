@@ -45,6 +45,13 @@ pub(super) enum Fault {
     Replace,
     Learner,
     Upgrade,
+    Reset,
+    LongCut,
+    TornWrite,
+    FailedWrite,
+    FullDisk,
+    FilePoint,
+    LargeValues,
 }
 
 /// What a fault needs.
@@ -91,6 +98,10 @@ impl Fault {
             | Self::FirstStart
             | Self::StrictDisk
             | Self::FailedSync
+            | Self::TornWrite
+            | Self::FailedWrite
+            | Self::FullDisk
+            | Self::FilePoint
             | Self::SlowDisk
             | Self::HangingDisk
             | Self::Clock
@@ -105,11 +116,22 @@ impl Fault {
         }
     }
 
+    /// The fault of which it is a form, so that `--without` leaves out both.
+    pub(super) const fn base(self) -> Option<Self> {
+        match self {
+            Self::FirstStart | Self::StrictDisk | Self::TornWrite => Some(Self::PowerFailure),
+            Self::FilePoint => Some(Self::HangingDisk),
+            Self::FailedWrite | Self::FullDisk => Some(Self::FailedSync),
+            Self::LongCut => Some(Self::Cut),
+            _ => None,
+        }
+    }
+
     /// Whether it leaves nothing behind when it ends, so that a majority can go on at once.
     pub(super) fn is_transient(self) -> bool {
         match self {
             Self::PowerFailure | Self::Transfer | Self::Compact => true,
-            Self::Loss | Self::Stop => false,
+            Self::Loss | Self::LongCut | Self::Stop => false,
             _ => self.needs() == Needs::Nothing,
         }
     }

@@ -5,6 +5,7 @@ use super::editable_scenario::EditableScenario;
 use super::fault::Fault;
 use super::find_file;
 use super::moves::message_of;
+use super::pairs::evidence::{Attempt, last_file_operations};
 use super::runs::violated;
 use super::situations::Observations;
 use super::space::Plan;
@@ -58,6 +59,9 @@ pub(super) struct ViolatingRun {
     /// The panic of each node in its run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) panics: Vec<String>,
+    /// The last file operations of a node that was held at one, and what it has lost.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) files: Vec<String>,
     /// The name and the description of each violation. The first names the find.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) symptoms: Vec<(String, String)>,
@@ -96,7 +100,15 @@ impl ViolatingRun {
             blame::family(&faults)
         };
         let mut moves = blamed.and_then(|it| plan.moves.get(it)).cloned().unwrap_or_default();
-        moves.retain(|name| message_of(name).is_none_or(|kind| shown.kinds.contains(&kind)));
+        let was_read = |name: &str| message_of(name).is_none_or(|kind| shown.kinds.contains(&kind));
+        let begin_of = |episode: usize| shown.begun.get(episode).map_or(end, |at| end.min(*at));
+        let span = blamed.map_or(0..0, |it| begin_of(it)..begin_of(it + 1));
+        let facts: Vec<_> = run.facts().filter(|it| span.contains(&it.run_ns)).collect();
+        let pairs = plan.pairs.iter().filter(|it| it.has_begun(&facts));
+        let begun: Vec<_> = pairs.map(Attempt::name).collect();
+        moves.retain(
+            |name| if plan.pairs.is_empty() { was_read(name) } else { begun.contains(name) },
+        );
         let symptoms = Symptom::all(summary);
         let brief = |it: Symptom| (it.name, it.detail.lines().next().unwrap_or_default().into());
         let word = first.check.replace(|c: char| !c.is_ascii_alphanumeric(), "-");
@@ -109,6 +121,7 @@ impl ViolatingRun {
             doubt: String::new(),
             seconds: 0.0,
             moves,
+            files: last_file_operations(facts.into_iter()),
             cause: alarm.map(|alarm| alarm.invariant.word().to_owned()).unwrap_or_default(),
             anomaly: evidence.map(|it| it.anomaly.clone()).unwrap_or_default(),
             after,

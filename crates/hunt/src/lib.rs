@@ -17,6 +17,7 @@
 //! space.rs            the clusters of runs;  loads.rs  their clients
 //! move_choice.rs      chooses the moves of episodes
 //! moves/              what each move does
+//! pairs/              each fault in each situation, and at each file operation
 //! target_messages.rs  how a move provokes the message that it aims at
 //! script.rs           writes their steps;  step.rs  one of them;  fault.rs  the kinds of faults
 //! situations.rs       what a run has shown
@@ -48,6 +49,7 @@ mod loads;
 pub mod move_choice;
 mod moves;
 mod page;
+mod pairs;
 mod program_files;
 mod reductions;
 pub mod retest;

@@ -2,6 +2,8 @@
 //!
 //! Half of the clients stay with a deposed leader.
 
+use super::fault::Fault;
+use super::script::ClusterProfile;
 use super::yaml::millis;
 use raftq_experiment::loads::missing;
 use raftq_harness::adapter::Adapter;
@@ -23,6 +25,12 @@ const SLOWDOWN_LIGHT: u64 = 3;
 /// It counts as one whose elections take as long as `RESPONSES` responses.
 const OVERLOADED_MS: u64 = 100;
 const RESPONSES: u64 = 20;
+
+/// The sizes of values in runs with pairs, in turn. Snapshots grow with them.
+const VALUE_SIZES: [Option<&str>; 5] = [None, None, Some("1KiB"), None, Some("16KiB")];
+
+/// A patient client waits for so many elections.
+const PATIENCE: u64 = 6;
 
 /// The loads that an adapter supports.
 pub(super) struct Loads {
@@ -86,7 +94,48 @@ impl Loads {
         (has_any || adapter.promises().len() < 2).then_some(loads)
     }
 
-    /// The loads of the n-th run.
+    /// The loads of the n-th run with pairs. Each node has readers, a patient client, and a
+    /// watcher if the system has watches: any node may be the one in the situation.
+    pub(super) fn of_pairs(
+        &self,
+        number: usize,
+        profile: &ClusterProfile,
+        response_ms: Option<u64>,
+    ) -> Value {
+        let usual = self.of_run((number, Traffic::Light, true), profile.election_ms, response_ms);
+        let is_watch = |load: &&Value| load["workload"] == "watch";
+        let usual = usual.as_array().into_iter().flatten().filter(|it| !is_watch(it));
+        let mut watch = self.others.iter().find(is_watch).cloned();
+        if let Some(load) = &mut watch {
+            (load["watchers"], load["watch_for"]) = (profile.nodes.into(), "3s".into());
+        }
+        let mut register = self.register.clone();
+        if let Some(load) = &mut register {
+            let size = VALUE_SIZES[number % VALUE_SIZES.len()];
+            load["value_size"] =
+                size.filter(|_| profile.faults.contains(&Fault::LargeValues)).into();
+            load["per_key"] = 20.into();
+        }
+        let patient = [register, watch].into_iter().flatten().map(|mut load| {
+            (load["clients"], load["sticky"]) = (profile.nodes.into(), true.into());
+            load["rate"] = (12 * ELECTION_MS / profile.election_ms.max(ELECTION_MS)).max(4).into();
+            load["timeout"] = millis((PATIENCE * profile.election_ms).clamp(2000, 6000));
+            load
+        });
+        let adjusted = |(i, load): (usize, &Value)| {
+            let mut load = load.clone();
+            if i == 0 && self.register.is_some() {
+                (load["clients"], load["sticky"]) = ((2 * profile.nodes).into(), true.into());
+                load["mix"] = json!({ "read": 2, "write": 1 });
+            } else {
+                load["rate"] = load["rate"].as_u64().map(|rate| (rate / 2).max(4)).into();
+            }
+            load
+        };
+        usual.enumerate().map(adjusted).chain(patient).collect()
+    }
+
+    /// The loads of the n-th run with moves.
     pub(super) fn of_run(
         &self,
         (number, traffic, has_snapshots): (usize, Traffic, bool),

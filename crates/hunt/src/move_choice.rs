@@ -26,7 +26,11 @@ pub struct MoveSelection {
 
 impl MoveSelection {
     pub(super) fn includes(&self, one: &Move) -> bool {
-        self.only.is_empty() || self.only.iter().any(|part| one.is_named(part))
+        self.includes_name(&one.name)
+    }
+
+    pub(super) fn includes_name(&self, name: &str) -> bool {
+        self.only.is_empty() || self.only.iter().any(|part| is_named(name, part))
     }
 
     /// Whether a hunt begins with its fixed episodes.
@@ -34,17 +38,25 @@ impl MoveSelection {
         !self.is_random && self.only.is_empty()
     }
 
-    /// Refuses words that are in the name of no move.
-    pub(super) fn check(&self) -> Result<(), Error> {
+    /// Refuses words that are in the name of no move, and of none of these pairs.
+    pub(super) fn check(&self, pairs: &[String]) -> Result<(), Error> {
         let mut all = moves::all();
         all.push(openings::at_start());
-        let unknown = self.only.iter().find(|part| !all.iter().any(|one| one.is_named(part)));
+        let names = || all.iter().map(|one| &one.name).chain(pairs);
+        let unknown = self.only.iter().find(|part| !names().any(|name| is_named(name, part)));
         unknown.map_or(Ok(()), |part| {
             let names: Vec<&str> = all.iter().map(|one| one.name.as_str()).collect();
             let (part, names) = (shown(part), names.join(", "));
-            Err(Error::input(format!("no move has `{part}` in its name; the moves are: {names}")))
+            Err(Error::input(format!(
+                "no move has `{part}` in its name; the moves are: {names}, and pairs such as \
+                 `kill at a restart` (see docs/hunt.md)"
+            )))
         })
     }
+}
+
+fn is_named(name: &str, part: &str) -> bool {
+    name.contains(&part.trim().to_lowercase())
 }
 
 /// Picks among the moves that a cluster allows.
@@ -236,7 +248,7 @@ mod tests {
     fn a_move_without_an_audit_of_its_own_is_followed_by_one_at_times() {
         for has_protocol in [true, false] {
             let profile = profile(3, has_protocol, &Fault::all().collect::<Vec<_>>());
-            let names = ["cut off the leader", "cut off followers", "lose append_entries"];
+            let names = ["cut off the leader", "cut off followers", "hold append_entries"];
             let all = moves::all().into_iter().filter(|one| names.contains(&one.name.as_str()));
             let counts = all.map(|one| {
                 let episodes = (0..40).filter_map(|seed| write(&profile, &[&one], 0, seed));

@@ -51,6 +51,8 @@ pub(super) fn save(state: &State, out: &Path) -> Result<(), Error> {
         curve => curve(state),
         goals => GOALS.iter().map(goal).collect::<Vec<_>>(),
         moves => state.moves,
+        matrices => state.matrix.tables(),
+        coverage => state.matrix.lines(),
         unreachable => state.reach.unreachable(),
         states => state.situations.keys().filter(is_state).collect::<Vec<_>>(),
     };
@@ -69,6 +71,7 @@ fn row(cause: &str, all: &[&ViolatingRun], out: &Path) -> minijinja::Value {
         doubt => all[0].doubt,
         further => further_symptoms(all[0], all),
         panics => all[0].panics,
+        files => all[0].files,
         times => all.len(),
         seconds => format!("{:.0}", all[0].seconds),
         moves => Vec::from_iter(moves).join(", "),

@@ -136,6 +136,18 @@ impl<'s> Script<'s> {
         self.steps.push(Step { ends, names, ..step });
     }
 
+    /// What the events of a run call the last step.
+    pub(super) fn last_name(&self) -> String {
+        let own = self.steps.last().and_then(|step| step.name.clone());
+        own.unwrap_or_else(|| format!("step {}", self.first + self.steps.len()))
+    }
+
+    /// Waits until all actions on nodes are carried out, such as a change of members.
+    pub(super) fn wait_until_done(&mut self) {
+        let wait = Some(Wait::Until(Event::Done, 4 * self.profile.recovery_ms));
+        self.step(Step { wait, ..Step::default() });
+    }
+
     /// Lets the last step wait.
     fn set_wait(&mut self, wait: Wait) {
         if let Some(last) = self.steps.last_mut() {

@@ -1,10 +1,13 @@
 //! What a hunt varies from run to run, and the scenario that results.
 
+mod pair_runs;
+
 use super::attempts::{Reachability, SNAPSHOT, Stretches};
 use super::fault::{self, Fault, Needs};
 use super::loads::{Loads, Place, Traffic};
 use super::move_choice::{Chosen, MovePicker, MoveSelection};
 use super::moves::{Move, openings};
+use super::pairs::evidence::Attempt;
 use super::script::ClusterProfile;
 use super::step::{self, Effect, Nodes, Step};
 use super::survivable::{Harm, drop_checks_of_calm};
@@ -84,7 +87,7 @@ pub(super) struct Space {
 
 /// What is known of the system when a run is planned.
 pub(super) struct Measured<'k> {
-    /// The number of runs that were planned before.
+    /// The number of runs with moves that were planned before.
     pub(super) planned: u64,
     pub(super) election_ms: Option<u64>,
     pub(super) response_ms: Option<u64>,
@@ -106,6 +109,8 @@ pub(super) struct Plan {
     pub(super) faults: Vec<BTreeSet<Fault>>,
     #[serde(default, skip_serializing_if = "Stretches::is_empty")]
     pub(super) stretches: Stretches,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) pairs: Vec<Attempt>,
 }
 
 impl Plan {
@@ -238,6 +243,8 @@ impl Space {
         }
         let is_possible = |fault: &Fault| match fault {
             _ if fault.ends_process() && stays_down.is_some() => false,
+            // A cluster may expel a member that is away for long, and its space is limited.
+            Fault::LongCut | Fault::LargeValues => false,
             Fault::Pause | Fault::Clock | Fault::Cpu => allows_faults,
             _ if fault.ends_process() => allows_faults && running.can_restart(),
             _ => fault.needs() == Needs::Nothing,
@@ -290,8 +297,8 @@ impl Space {
         }
     }
 
-    /// The next run. `None` if no move is possible.
-    pub(super) fn plan(
+    /// The next run with moves. `None` if no move is possible.
+    fn plan(
         &self,
         measured: &mut Measured<'_>,
         choice: &MoveSelection,

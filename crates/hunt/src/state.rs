@@ -8,6 +8,8 @@ use super::finds::{self, Known, ViolatingRun};
 use super::loads::ELECTION_MS;
 use super::move_choice::Chosen;
 use super::moves;
+use super::pairs::evidence::Attempt;
+use super::pairs::matrix::Matrix;
 use super::program_files::ProgramFiles;
 use super::runs::write;
 use super::situations::{GOALS, Observations};
@@ -28,7 +30,7 @@ use std::time::Duration;
 
 /// The file, its version, and its largest size.
 const STATE: &str = "hunt.json";
-const VERSION: u32 = 3;
+const VERSION: u32 = 4;
 const STATE_MAX: u64 = 64 << 20;
 
 /// The result of a run in which a fault acted and all checks hold.
@@ -84,6 +86,7 @@ pub(super) struct State {
     pub(super) episodes: u64,
     pub(super) leaders: u64,
     chosen: Chosen,
+    pub(super) matrix: Matrix,
     pub(super) reach: Reachability,
     /// The finds that do not count.
     #[serde(skip)]
@@ -168,7 +171,7 @@ impl State {
     }
 
     /// What the next run is planned with, if the hunt has this much time left.
-    pub(super) fn measured(&mut self, left: Duration) -> Measured<'_> {
+    pub(super) fn measured(&mut self, left: Duration) -> (Measured<'_>, &mut Matrix, Vec<Attempt>) {
         let election_ms = self.election_ms();
         let episodes = election_ms.filter(|_| self.episodes > 0).map_or(FIRST_EPISODES, |ms| {
             let lasts = left.min(Duration::from_millis(ms * RUN_ELECTIONS).min(RUN_MAX));
@@ -176,15 +179,16 @@ impl State {
             let each = each.unwrap_or_default().as_millis().max(1);
             usize::try_from(lasts.as_millis() / each).unwrap_or(usize::MAX).max(1)
         });
-        Measured {
-            planned: self.count() + self.planned.len() as u64,
+        let measured = Measured {
+            planned: (self.count() + self.planned.len() as u64).saturating_sub(self.matrix.runs),
             election_ms,
             response_ms: self.response_ms,
             kinds: Kind::ALL.into_iter().filter(|kind| self.kinds.contains(kind.word())).collect(),
             episodes,
             chosen: &mut self.chosen,
             reach: &self.reach,
-        }
+        };
+        (measured, &mut self.matrix, self.planned.iter().flat_map(|it| it.pairs.clone()).collect())
     }
 
     /// Takes in what a run has shown in so many seconds of faults. Returns the number of new
@@ -194,7 +198,8 @@ impl State {
         for situation in &shown.situations {
             self.situations.entry(situation.clone()).or_insert((self.seconds, 0)).1 += 1;
         }
-        for (episode, (moves, came)) in plan.moves.iter().zip(&shown.episodes).enumerate() {
+        let with_moves = plan.moves.iter().filter(|_| plan.pairs.is_empty());
+        for (episode, (moves, came)) in with_moves.zip(&shown.episodes).enumerate() {
             for name in moves {
                 let is_reached = *came && shown.has_seen(episode, moves::message_of(name));
                 let (made, complete) = self.moves.entry(name.clone()).or_default();
@@ -292,6 +297,7 @@ impl State {
     /// The program has changed, so the runs so far say nothing about it.
     pub(super) fn outdate(&mut self) {
         self.runs = [(OUTDATED.into(), self.count())].into();
+        self.matrix.outdate();
         self.is_in_memory = false;
         self.notes.remove(IN_MEMORY);
     }

@@ -2,6 +2,8 @@
 
 use super::fault::Fault;
 use super::yaml::millis;
+use raftq_common::file_operations::FileOperation;
+use raftq_common::host_fault::Operation;
 use raftq_core::wire::Kind;
 use serde_json::{Map, Value, json};
 
@@ -46,6 +48,9 @@ pub(super) enum Action {
     Hold,
     Reject,
     Late,
+    Reset,
+    /// Leaves it to TCP when the connections go on.
+    Drop,
     /// Drops packets, also those that are delayed, and resets the connections at the end.
     DropAndReset,
     Delay(u64),
@@ -56,6 +61,7 @@ pub(super) enum Action {
     Stop,
     Pause,
     PowerFailure,
+    TornPowerFailure,
     Compact,
     Defragment,
     Transfer,
@@ -66,12 +72,22 @@ pub(super) enum Action {
     Upgrade,
     /// By so many hours.
     JumpClock(i8),
-    /// At once, or after so many calls with this name.
-    HangDisk(Option<(&'static str, u8)>),
+    HangDisk,
+    FillDisk,
+    TraceDisk,
+    FailWrites,
     SlowDisk(u64),
     FailSyncs,
     /// To so many percent.
     LimitCpu(u8),
+}
+
+/// What a step does to one file operation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum FileAction {
+    HoldBefore,
+    HoldAfter,
+    Fail,
 }
 
 /// What a step does.
@@ -79,6 +95,7 @@ pub(super) enum Action {
 pub(super) enum Effect {
     OnPackets(Packets, Action),
     OnNodes(Nodes, Action),
+    OnFile(Nodes, FileOperation, FileAction),
     PauseLoad,
 }
 
@@ -89,6 +106,8 @@ pub(super) enum Event {
     WriteAnswered,
     LeaderElected,
     TermChange,
+    DiskHeld,
+    Done,
     Packet(Packets),
 }
 
@@ -243,7 +262,13 @@ impl From<Action> for Fault {
             Action::AddLearner | Action::Promote => Self::Learner,
             Action::Upgrade => Self::Upgrade,
             Action::JumpClock(_) => Self::Clock,
-            Action::HangDisk(_) => Self::HangingDisk,
+            Action::HangDisk => Self::HangingDisk,
+            Action::Reset => Self::Reset,
+            Action::Drop => Self::LongCut,
+            Action::TornPowerFailure => Self::TornWrite,
+            Action::FillDisk => Self::FullDisk,
+            Action::TraceDisk => Self::FilePoint,
+            Action::FailWrites => Self::FailedWrite,
             Action::SlowDisk(_) => Self::SlowDisk,
             Action::FailSyncs => Self::FailedSync,
             Action::LimitCpu(_) => Self::Cpu,
@@ -253,8 +278,8 @@ impl From<Action> for Fault {
 
 impl Action {
     fn is_on_packets(self) -> bool {
-        use Fault::{Cut, Delay, Hold, Late, Loss, Reject};
-        matches!(self.into(), Cut | Hold | Reject | Late | Delay | Loss)
+        use Fault::{Cut, Delay, Hold, Late, LongCut, Loss, Reject, Reset};
+        matches!(self.into(), Cut | Hold | Reject | Late | Delay | Loss | Reset | LongCut)
     }
 
     fn json(self) -> Value {
@@ -266,15 +291,29 @@ impl Action {
             Self::AddLearner => "add learner".into(),
             Self::Promote => "promote".into(),
             Self::JumpClock(hours) => json!({ "clock": { "jump": format!("{hours:+}h") } }),
-            Self::HangDisk(None) => json!({ "disk": "hang" }),
-            Self::HangDisk(Some((after, count))) => {
-                json!({ "disk": { "hang": { "after": after, "count": count } } })
-            }
+            Self::HangDisk => json!({ "disk": "hang" }),
+            Self::FillDisk => json!({ "disk": "full" }),
+            Self::TraceDisk => json!({ "disk": "trace" }),
+            Self::FailWrites => json!({ "disk": { "error": "write" } }),
+            Self::TornPowerFailure => json!({ "power_failure": { "torn": true } }),
+            Self::Drop => "drop".into(),
             Self::SlowDisk(ms) => json!({ "disk": { "slow": millis(ms) } }),
             Self::FailSyncs => json!({ "disk": { "error": "sync" } }),
             Self::LimitCpu(percent) => json!({ "cpu": format!("{percent}%") }),
             _ => Fault::from(self).to_string().into(),
         }
+    }
+}
+
+impl FileAction {
+    fn json(self, FileOperation { operation, files }: &FileOperation) -> Value {
+        let word = operation.word();
+        let disk = match self {
+            Self::HoldBefore => json!({ "hold": { "before": word, "files": files } }),
+            Self::HoldAfter => json!({ "hold": { "after": word, "files": files } }),
+            Self::Fail => json!({ "error": { "of": word, "files": files, "times": 1 } }),
+        };
+        json!({ "disk": disk })
     }
 }
 
@@ -290,6 +329,8 @@ impl Event {
             Self::Commit => "commit".into(),
             Self::WriteAnswered => "write_answered".into(),
             Self::LeaderElected => "leader_elected".into(),
+            Self::DiskHeld => "disk_held".into(),
+            Self::Done => "done".into(),
             Self::TermChange => "term_change".into(),
             Self::Packet(packets) => Value::Object(packets.json().into_iter().flatten().collect()),
         }
@@ -311,6 +352,15 @@ impl Step {
             return Self::rule(Packets::between(nodes, Nodes::Rest), action);
         }
         Self::with(Effect::OnNodes(nodes, action), action.into())
+    }
+
+    pub(super) fn on_file(nodes: Nodes, file: &FileOperation, action: FileAction) -> Self {
+        let fault = match (action, file.operation) {
+            (FileAction::Fail, Operation::Sync) => Fault::FailedSync,
+            (FileAction::Fail, _) => Fault::FailedWrite,
+            _ => Fault::FilePoint,
+        };
+        Self::with(Effect::OnFile(nodes, file.clone(), action), fault).optional()
     }
 
     pub(super) fn pause_load() -> Self {
@@ -347,6 +397,9 @@ impl Step {
             Some(Effect::PauseLoad) => step["load"] = "pause".into(),
             Some(Effect::OnNodes(nodes, action)) => {
                 (step["node"], step["do"]) = (nodes.json(), action.json());
+            }
+            Some(Effect::OnFile(nodes, file, action)) => {
+                (step["node"], step["do"]) = (nodes.json(), action.json(file));
             }
             Some(Effect::OnPackets(packets, action)) => {
                 let [links, conditions] = packets.json();

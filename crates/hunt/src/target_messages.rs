@@ -31,6 +31,11 @@ pub(super) struct Stopped {
 const LARGE: u32 = 1000;
 
 impl MessageTarget {
+    pub(super) fn all() -> impl Iterator<Item = Self> {
+        let kinds = Kind::ALL.into_iter().filter(|kind| *kind != Kind::Other);
+        kinds.map(Self::Of).chain([Self::Refusal, Self::Read])
+    }
+
     pub(super) fn word(self) -> &'static str {
         match self {
             Self::Of(kind) => kind.word(),
@@ -127,7 +132,7 @@ impl MessageTarget {
 }
 
 /// Takes the leader away, so that the others elect one.
-fn depose(script: &mut Script<'_>, leader: Nodes, kills: bool) -> ActiveStep {
+pub(super) fn depose(script: &mut Script<'_>, leader: Nodes, kills: bool) -> ActiveStep {
     if script.allows(Fault::Cut) && !(kills && script.allows(Fault::Kill)) {
         return script.isolate(leader);
     }

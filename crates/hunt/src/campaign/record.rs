@@ -12,6 +12,7 @@ use crate::{situations, survey, yaml};
 use raftq_common::Error;
 use raftq_experiment::notes::IN_MEMORY;
 use raftq_results::facts::Fact;
+use raftq_results::gap::Missing;
 use raftq_results::outcome::HOLDS;
 use raftq_results::stored_run::StoredRun;
 use raftq_results::verdict_stored::Summary;
@@ -48,11 +49,15 @@ impl Hunt {
                     "{line}, {} nodes, {episodes} episodes, {new} new situations",
                     summary.nodes
                 );
-                match ViolatingRun::of((StoredRun::at(&ended.run()), summary), plan, &shown, number)
-                    .map(|it| ViolatingRun { seconds, ..it })
-                {
+                let run = ended.run();
+                let found = ViolatingRun::of((StoredRun::at(&run), summary), plan, &shown, number);
+                let facts: Vec<_> = StoredRun::at(&run).facts().collect();
+                let blamed = found.as_ref().map(|it| it.moves.as_slice()).unwrap_or_default();
+                let missed = state.matrix.learn(&plan.pairs, (&facts, &shown), blamed);
+                match found.map(|it| ViolatingRun { seconds, ..it }) {
                     Some(found) => self.keep(state, found, plan, ended)?,
-                    None => why_inconclusive(summary, &ended.run())
+                    None => why_inconclusive(summary, &run)
+                        .or(missed)
                         .map_or((HELD, None), |why| ("undecided", Some(why))),
                 }
             }
@@ -110,8 +115,10 @@ impl Hunt {
 /// Why a run without a violation proves little.
 fn why_inconclusive(summary: &Summary, run: &Path) -> Option<String> {
     let open = summary.findings.iter().filter(|finding| finding.verdict == CheckVerdict::Undecided);
-    // A cluster that has not recovered explains the other doubts.
-    let open = open.min_by_key(|it| !is_about_time(&it.check));
+    // A cluster that has not recovered explains the other doubts, and so do steps that have ended.
+    let ended = summary.gaps.iter().find(|gap| gap.missing == Missing::Steps);
+    let is_end = |detail: &str| ended.is_some_and(|gap| detail.contains(&gap.cause));
+    let open = open.min_by_key(|it| (!is_about_time(&it.check), !is_end(&it.detail)));
     let warning = || summary.network.warnings.first().cloned().unwrap_or_default();
     let is_done = |fact| matches!(fact, Fact::Done { undo: false, failed: false, .. });
     let has_acted = summary.network.rules.iter().any(|rule| rule.acted > 0)

@@ -60,14 +60,6 @@ pub(super) fn cut_some(script: &mut Script<'_>) {
     script.end(cuts);
 }
 
-pub(super) fn one_way(script: &mut Script<'_>) {
-    script.require(script.profile.nodes > 2);
-    let side = script.pick(&[Packets::sent_by, Packets::sent_to]);
-    let packets =
-        side(Packets::default(), script.pick(&[Nodes::Leader, Nodes::Leader, Nodes::ONE]));
-    script.until_elected(Step::rule(packets, Action::Cut).part_of(Fault::OneWay));
-}
-
 /// A deposed leader reaches some nodes again, but not its successor.
 pub(super) fn heal_some(script: &mut Script<'_>) {
     let old = script.name(Nodes::Leader);
@@ -79,12 +71,6 @@ pub(super) fn heal_some(script: &mut Script<'_>) {
         Nodes::Leader
     };
     script.lasting(bridge(old, away), 0.6, 1.5);
-}
-
-pub(super) fn lose_packets(script: &mut Script<'_>) {
-    script.require(script.profile.nodes > 2);
-    let node = script.pick(&[Nodes::Leader, Nodes::ONE]);
-    script.lasting(Step::on(node, Action::Loss(25)), 1.0, 2.5);
 }
 
 /// Nodes that have lost the leader hear each other late: a minority, or all of them.

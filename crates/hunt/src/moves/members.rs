@@ -70,16 +70,3 @@ pub(super) fn replace_slowly(script: &mut Script<'_>) {
     script.let_clients_observe();
     script.end([slow]);
 }
-
-/// A node comes back without a vote, and gets it while another one is cut off.
-pub(super) fn add_learner(script: &mut Script<'_>) {
-    allow(script);
-    let node = script.name(Nodes::FOLLOWER);
-    for action in [Action::Remove, Action::AddLearner, Action::Promote] {
-        script.step(Step::on(node, action));
-    }
-    script.pause(0.0, 2.0);
-    let away = script.pick(&[Nodes::Leader, Nodes::ONE]);
-    let rule = script.isolation(away);
-    script.until_elected(rule);
-}

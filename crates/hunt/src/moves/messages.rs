@@ -1,4 +1,4 @@
-//! Moves that aim at a message: it comes late, it is lost, or a node ends just before or after it.
+//! Moves that aim at a message: it comes late, it is held, or a node ends just before or after it.
 
 use super::super::fault::Fault;
 use super::super::script::{ActiveStep, Script};
@@ -23,12 +23,8 @@ pub(super) fn targeting(target: MessageTarget) -> Vec<Move> {
         matches!(target, MessageTarget::Of(kind) if kind.is_leaders() || kind.response().is_some());
     // An old request misleads a receiver that has gone on, and an old response one that has not.
     let (late, held) = if is_request { (3.0, 0.3) } else { (1.0, 4.0) };
-    let all: [TargetedMove; 4] = [
-        ("late", late, come_late),
-        ("hold", held, hold),
-        ("lose", 0.3, lose),
-        ("crash at", 1.5, crash),
-    ];
+    let all: [TargetedMove; 3] =
+        [("late", late, come_late), ("hold", held, hold), ("crash at", 1.5, crash)];
     let one = |(name, share, write): TargetedMove| Move {
         needs_snapshot: matches!(target, MessageTarget::Of(Snapshot | Kind::SnapshotResponse)),
         write: Box::new(move |script| write(script, target)),
@@ -127,17 +123,6 @@ pub(super) fn hold(script: &mut Script<'_>, target: MessageTarget) {
         script.end([held]);
         script.pause(0.1, 0.2);
     }
-    script.end([cut]);
-}
-
-/// The message is lost, and one of its ends with it.
-fn lose(script: &mut Script<'_>, target: MessageTarget) {
-    let stopped = target.stop_at(script);
-    let end = script.pick(&[Nodes::Sender, Nodes::Receiver]);
-    let (_, side) = script.side(end);
-    script.end(stopped.cause);
-    let cut = script.isolate(side);
-    script.wait_for(Event::Commit);
     script.end([cut]);
 }
 

@@ -77,11 +77,6 @@ impl Move {
         self.weight * if self.is_for_many && nodes > 4 { 3.0 } else { 1.0 }
     }
 
-    /// Whether its name contains these words.
-    pub(super) fn is_named(&self, part: &str) -> bool {
-        self.name.contains(&part.trim().to_lowercase())
-    }
-
     /// What it has to reach.
     pub(super) fn situation(&self) -> &str {
         if self.needs_snapshot { SNAPSHOT } else { &self.name }
@@ -108,7 +103,6 @@ pub(super) fn all() -> Vec<Move> {
         Move::new("cut off the leader", 1.0, links::cut_off_leader),
         Move::new("cut off followers", 0.5, links::cut_off_followers),
         Move::new("cut some links", 1.0, links::cut_some).for_many(),
-        Move::new("cut one direction", 1.0, links::one_way),
         Move::new("heal some links", 2.0, links::heal_some).for_many(),
         Move::new(HALVES, 12.0, links::split_in_halves),
         Move::new(RETURN, 6.0, audits::return_later),
@@ -117,7 +111,6 @@ pub(super) fn all() -> Vec<Move> {
         Move::new("audit a follower", 1.0, audits::any_follower),
         Move::new(COMPACTED, 1.0, audits::after_compaction),
         Move::new(ASK_AGAIN, 1.0, audits::ask_voter_again),
-        Move::new("lose packets", 0.5, links::lose_packets),
         Move::new(SLOW_ELECTION, 3.0, links::slow_election).for_many(),
         Move::new("cut off each new leader", 2.5, links::each_new_leader).for_many(),
         Move::new(messages::RESTART_VOTER, 2.0, messages::restart_voter),
@@ -127,11 +120,9 @@ pub(super) fn all() -> Vec<Move> {
         Move::new("remove members during a cut", 2.5, members::remove_during_cut).for_many(),
         Move::new("let a removed member run", 1.0, members::let_removed_run),
         Move::new(REPLACE, 3.0, members::replace),
-        Move::new("add a learner", 1.0, members::add_learner),
         Move::new("end some nodes", 1.0, nodes::end_some),
         Move::new("end all nodes", 2.0, nodes::end_all),
         Move::new("end nodes after a write", 0.5, nodes::end_after_write),
-        Move::new("end nodes at a sync or rename", 2.0, nodes::end_at_disk),
         Move::new("kill often", 1.0, nodes::kill_often),
         Move::new("pause the leader", 1.5, nodes::pause_leader),
         Move::new("change a clock", 1.5, nodes::change_clock),
@@ -139,12 +130,8 @@ pub(super) fn all() -> Vec<Move> {
         Move::new("slow down a host", 1.0, nodes::slow_host),
         Move::new("hand over", 2.0, nodes::hand_over),
         Move::new(nodes::TO_ABSENT, 0.5, nodes::hand_over_to_absent),
-        Move::new("tidy a store", 0.5, nodes::crash_in_compaction),
         Move::new("upgrade", 0.5, nodes::upgrade).alone(),
     ];
-    let targets = Kind::ALL.into_iter().filter(|kind| *kind != Kind::Other).map(MessageTarget::Of);
-    for target in targets.chain([MessageTarget::Refusal, MessageTarget::Read]) {
-        all.extend(messages::targeting(target));
-    }
+    all.extend(MessageTarget::all().flat_map(messages::targeting));
     all
 }

@@ -47,33 +47,6 @@ pub(super) fn end_after_write(script: &mut Script<'_>) {
     script.wait_for_restart();
 }
 
-/// Nodes end right after their n-th sync or rename, while they store entries, a vote or a snapshot.
-pub(super) fn end_at_disk(script: &mut Script<'_>) {
-    let (after, most) = script.pick(&[("sync", 8), ("sync", 3), ("rename", 2)]);
-    let hang = Action::HangDisk(Some((after, script.rng.u8(1..=most))));
-    let (cause, can_cut) =
-        (script.rng.u8(0..3), script.profile.nodes > 2 && script.allows(Fault::Cut));
-    let nodes = match cause {
-        0 if can_cut => target_messages::leave_behind(script, |_| ()),
-        _ => {
-            let nodes = script.pick(&[Nodes::Leader, Nodes::ONE, Nodes::Majority, Nodes::Any]);
-            script.name(nodes)
-        }
-    };
-    let hanging = script.begin(Step::on(nodes, hang).optional());
-    if cause == 1 && can_cut {
-        let rule = script.isolation(Nodes::Leader);
-        script.lasting(rule, 1.0, 1.5);
-    } else {
-        script.pause(0.4, 1.0);
-    }
-    let fault = script.any_of(&[Action::Kill, Action::PowerFailure]);
-    let down = script.begin(Step::on(nodes, fault));
-    script.pause(0.1, 0.1);
-    script.end([hanging, down]);
-    script.wait_for_restart();
-}
-
 /// A node may be killed at any instant. With many writes, it is often in the middle of one. Only
 /// the last kill may hit the leader, since writes stop until the next election.
 pub(super) fn kill_often(script: &mut Script<'_>) {
@@ -146,7 +119,7 @@ pub(super) fn slow_host(script: &mut Script<'_>) {
     let fault = script.any_of(&[Fault::SlowDisk, Fault::HangingDisk, Fault::Cpu]);
     let (node, action) = match fault {
         Fault::SlowDisk => (&[Nodes::Any, Nodes::Leader], Action::SlowDisk(script.time(0.02, 0.1))),
-        Fault::HangingDisk => (&[Nodes::Leader, Nodes::ONE], Action::HangDisk(None)),
+        Fault::HangingDisk => (&[Nodes::Leader, Nodes::ONE], Action::HangDisk),
         _ => (&[Nodes::Leader, Nodes::ONE], Action::LimitCpu(1)),
     };
     let node = script.pick(node);
@@ -217,17 +190,6 @@ pub(super) fn hand_over_to_absent(script: &mut Script<'_>) {
     script.pause(0.2, 0.2);
     script.wait_for(Event::Commit);
     script.end([cut]);
-}
-
-/// A node ends while it rewrites its files.
-pub(super) fn crash_in_compaction(script: &mut Script<'_>) {
-    let (action, node) =
-        (script.any_of(&[Action::Compact, Action::Defragment]), script.name(Nodes::ONE));
-    script.step(Step::on(node, action));
-    script.pause(0.0, 0.2);
-    if !audits::maybe_audit(script, node, 0.4) && script.allows(Fault::Kill) {
-        script.restart(node);
-    }
 }
 
 /// Two releases run side by side for a while.

@@ -14,7 +14,7 @@ use raftq_core::wire::Kind;
 use std::collections::BTreeSet;
 
 /// The last run with openings.
-const LAST_RUN: u64 = 12;
+pub(in super::super) const LAST_RUN: u64 = 12;
 
 /// The name of the move that has to be the first of its run.
 const POWER_AT_START: &str = "cut the power after the first start";

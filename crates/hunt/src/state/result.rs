@@ -49,13 +49,15 @@ impl State {
                 .iter()
                 .map(|(name, it)| format!("{name} ({} of {})", it.1, it.0))
                 .collect();
-            lines.push(format!("\nMoves that reached their situation: {}", made.join(", ")));
+            let line = format!("\nMoves that reached their situation: {}", made.join(", "));
+            lines.extend((!made.is_empty()).then_some(line));
             let unreached = self.unreached().join("; ");
             lines.extend((!unreached.is_empty()).then(|| format!("Never reached: {unreached}")));
             let untested = self.invariants.iter().filter(|it| !it.1).map(|it| it.0.as_str());
             let untested = whole_line(&untested.collect::<Vec<_>>().join(", "));
             lines.extend((!untested.is_empty()).then(|| format!("Never tested: {untested}")));
         }
+        lines.extend(self.matrix.lines());
         lines.extend(self.reach.unreachable().iter().map(|it| format!("Not reachable: {it}")));
         let unmatched = whole_line(&self.known.unmatched(&self.found).join(", "));
         if self.new_finds() > 0 && !unmatched.is_empty() {
@@ -105,6 +107,7 @@ impl State {
         add("doubt", &first.doubt);
         first.panics.iter().for_each(|it| add("log", it));
         add("after", &first.moves.join(", "));
+        first.files.iter().for_each(|it| add("files", it));
         add("checks", &first.checks);
         for line in finds::further_symptoms(first, all) {
             add("also", &line);

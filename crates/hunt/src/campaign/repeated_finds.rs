@@ -16,7 +16,7 @@ use std::collections::BTreeSet;
 const FREQUENT: u64 = 5;
 
 /// Leaves out what would only show the bugs again that were found, since each ends its run.
-pub(super) fn adapt(space: &mut Space, state: &mut State, status: &mut Status) {
+pub(super) fn avoid_repeats(space: &mut Space, state: &mut State, status: &mut Status) {
     let mut notes = Vec::new();
     let has_forgotten = |it: &ViolatingRun| {
         ["terms_hold", "keeps_entries"].contains(&it.cause.as_str()) || it.checks.contains("data")

@@ -1,0 +1,241 @@
+//! The faults that a node meets in a situation. A correct system survives each of them.
+
+use super::evidence::Evidence;
+use super::situation::{Scene, Situation};
+use crate::fault::Fault;
+use crate::script::Script;
+use crate::step::{Action, Event, Nodes, Packets, Step, Wait};
+
+/// After a cut of so many milliseconds, TCP on Linux is silent for five more seconds.
+const LONG_CUT_MS: u64 = 7_000;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Disturbance {
+    /// The situation takes its course, and its file operations are traced.
+    Trace,
+    Kill,
+    PowerFailure,
+    FailedWrite,
+    TornWrite,
+    FailedSync,
+    FullDisk,
+    Stop,
+    Pause,
+    Cut,
+    CutWithLeader,
+    OneWay,
+    LongCut,
+    Reset,
+    Loss,
+    Delay,
+    SlowLink,
+    NewLeader,
+    Transfer,
+    Compact,
+    Defragment,
+}
+
+impl Disturbance {
+    pub(super) const ALL: [(Self, &'static str); 21] = [
+        (Self::Trace, "trace"),
+        (Self::Kill, "kill"),
+        (Self::PowerFailure, "power failure"),
+        (Self::FailedWrite, "failed write"),
+        (Self::TornWrite, "torn write"),
+        (Self::FailedSync, "failed sync"),
+        (Self::FullDisk, "full disk"),
+        (Self::Stop, "stop"),
+        (Self::Pause, "pause"),
+        (Self::Cut, "cut"),
+        (Self::CutWithLeader, "cut with the leader"),
+        (Self::OneWay, "one-way cut"),
+        (Self::LongCut, "long cut"),
+        (Self::Reset, "reset"),
+        (Self::Loss, "loss"),
+        (Self::Delay, "delay"),
+        (Self::SlowLink, "slow link"),
+        (Self::NewLeader, "new leader"),
+        (Self::Transfer, "transfer"),
+        (Self::Compact, "compact"),
+        (Self::Defragment, "defragment"),
+    ];
+
+    /// The faults at a file point, in the order in which all points get them.
+    pub(super) const AT_POINTS: [Self; 7] = [
+        Self::Kill,
+        Self::PowerFailure,
+        Self::FailedWrite,
+        Self::TornWrite,
+        Self::NewLeader,
+        Self::Compact,
+        Self::Defragment,
+    ];
+
+    pub(super) fn all() -> impl Iterator<Item = Self> {
+        Self::ALL.into_iter().map(|(one, _)| one)
+    }
+
+    pub(super) const fn name(self) -> &'static str {
+        Self::ALL[self as usize].1
+    }
+
+    /// Whether it ends the node at once.
+    pub(super) const fn is_crash(self) -> bool {
+        matches!(self, Self::Kill | Self::PowerFailure | Self::TornWrite)
+    }
+
+    /// Lets a scene begin, and adds the steps of the fault. Returns what shows that it has acted.
+    pub(super) fn meet(self, script: &mut Script<'_>, scene: &mut Scene) -> Evidence {
+        let on_disk = match self {
+            Self::Trace | Self::FailedWrite | Self::FailedSync | Self::FullDisk => {
+                Some(self.step(script, scene))
+            }
+            // Whatever the node promises meanwhile is lost.
+            Self::PowerFailure if script.allows(Fault::HangingDisk) => {
+                Some(Step::on(scene.node, Action::HangDisk))
+            }
+            _ => None,
+        };
+        let Some(on_disk) = on_disk else {
+            scene.enter(script);
+            return self.act(script, scene);
+        };
+        script.require(self != Self::Trace || scene.messages.is_none());
+        let is_early = self == Self::Trace || scene.situation.is_call();
+        if !is_early {
+            scene.enter(script);
+        }
+        let disk = script.begin(on_disk.optional());
+        let name = script.last_name();
+        if is_early {
+            script.pause(0.0, 0.0);
+            scene.enter(script);
+        }
+        let evidence = match self {
+            Self::Trace => {
+                script.wait_until_done();
+                script.wait_for(Event::Commit);
+                // Some of a follower's work comes only every few seconds.
+                let elections = if scene.situation == Situation::Follower { 6.0 } else { 1.5 };
+                script.pause(elections, elections);
+                Evidence::Traced(name)
+            }
+            Self::PowerFailure => {
+                script.pause(0.1, 0.4);
+                self.act(script, scene)
+            }
+            _ => {
+                outlive_error(script, scene, self == Self::FailedSync);
+                if self == Self::FullDisk {
+                    Evidence::Acted(name)
+                } else {
+                    Evidence::Affected(name)
+                }
+            }
+        };
+        script.end([disk]);
+        evidence
+    }
+
+    /// The steps of a fault that needs nothing before. A node that it ends stays down.
+    pub(super) fn act(self, script: &mut Script<'_>, scene: &mut Scene) -> Evidence {
+        if self == Self::NewLeader || self == Self::Transfer {
+            // An election is under way already.
+            script.require(scene.cause.is_none());
+        }
+        // A learner may refuse all requests.
+        let is_call = matches!(self, Self::Compact | Self::Defragment);
+        script.require(!is_call || scene.situation != Situation::Learner);
+        let step = self.step(script, scene);
+        let fault = script.begin(step.optional());
+        let mut evidence = Evidence::Acted(script.last_name());
+        if self.is_crash() || self == Self::Stop {
+            script.pause(0.05, 0.05);
+            scene.holding_back.push(fault);
+            return evidence;
+        }
+        script.require(script.profile.nodes > 2);
+        match self {
+            Self::NewLeader | Self::Transfer => {
+                script.is_starting = false;
+                script.wait_for(Event::LeaderElected);
+                evidence = Evidence::Came(script.last_name());
+                script.let_clients_observe();
+            }
+            Self::LongCut => {
+                script.step(Step { wait: Some(Wait::For(LONG_CUT_MS)), ..Step::default() });
+            }
+            Self::Delay | Self::SlowLink => script.pause(3.0, 5.0),
+            Self::Reset | Self::Compact | Self::Defragment => script.pause(0.3, 0.6),
+            _ => {
+                script.end(scene.cause.take());
+                script.is_starting = false;
+                script.wait_for(Event::Commit);
+                script.pause(1.2, 2.0);
+            }
+        }
+        script.end([fault]);
+        if self == Self::LongCut {
+            script.end(scene.cause.take());
+            script.wait_for_restart();
+        }
+        evidence
+    }
+
+    fn step(self, script: &mut Script<'_>, scene: &Scene) -> Step {
+        let node = scene.node;
+        let links = Packets::between(node, Nodes::Rest);
+        let action = match self {
+            Self::Trace => Action::TraceDisk,
+            Self::FailedWrite => Action::FailWrites,
+            Self::FailedSync => Action::FailSyncs,
+            Self::FullDisk => Action::FillDisk,
+            Self::Kill => Action::Kill,
+            Self::PowerFailure => Action::PowerFailure,
+            Self::TornWrite => {
+                script.uses(Fault::PowerFailure);
+                Action::TornPowerFailure
+            }
+            Self::Stop => Action::Stop,
+            Self::Pause => Action::Pause,
+            Self::Cut => Action::Cut,
+            Self::LongCut => {
+                script.uses(Fault::Cut);
+                Action::Drop
+            }
+            Self::Reset => Action::Reset,
+            Self::Loss => Action::Loss(25),
+            Self::Compact => Action::Compact,
+            Self::Defragment => Action::Defragment,
+            Self::CutWithLeader => {
+                let side = Nodes::from_iter([node, script.name(Nodes::Leader)]);
+                return Step::on(side, Action::Cut);
+            }
+            Self::OneWay => {
+                let side = script.pick(&[Packets::sent_by, Packets::sent_to]);
+                let rule = Step::rule(side(Packets::default(), node), Action::Cut);
+                return rule.part_of(Fault::OneWay);
+            }
+            // Around the timeout of an election.
+            Self::Delay => return script.delay(scene.messages.clone().unwrap_or(links), 0.5, 1.3),
+            Self::SlowLink => return script.delay(links, 0.05, 0.25),
+            Self::NewLeader => return Step::on(Nodes::Leader, Action::Cut),
+            Self::Transfer => {
+                return Step::on(Nodes::FOLLOWER, Action::Transfer).via(Nodes::Leader);
+            }
+        };
+        Step::on(node, action)
+    }
+}
+
+/// A node runs on with a failing disk, at times through an election. Then it is ended, since a
+/// correct one may stay out of service. What a sync has failed to write is lost with the power.
+pub(super) fn outlive_error(script: &mut Script<'_>, scene: &mut Scene, is_of_sync: bool) {
+    script.pause(0.5, 1.0);
+    let can_elect = scene.cause.is_none() && script.profile.nodes > 2 && script.allows(Fault::Cut);
+    if can_elect && script.chance(0.3) {
+        script.until_elected(Step::on(Nodes::Leader, Action::Cut));
+    }
+    let end = if is_of_sync { Disturbance::PowerFailure } else { Disturbance::Kill };
+    end.act(script, scene);
+}

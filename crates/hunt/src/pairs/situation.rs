@@ -1,0 +1,259 @@
+//! The situations that raftq can bring about and observe.
+
+use super::evidence::Evidence;
+use crate::fault::Fault;
+use crate::script::{ActiveStep, Script};
+use crate::step::{Action, Event, Nodes, Packets, Step};
+use crate::target_messages::{MessageTarget, depose, hand_over};
+use raftq_core::wire::Kind;
+
+/// For how many elections a node is away before it needs a snapshot, and how many milliseconds
+/// count as an election at most.
+const AWAY_ELECTIONS: f64 = 8.0;
+const ELECTION_MAX_MS: f64 = 1000.0;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Situation {
+    Follower,
+    Leader,
+    Restart,
+    Compaction,
+    Defragmentation,
+    Election,
+    Transfer,
+    CatchUp,
+    DeposedLeader,
+    SnapshotReceiver,
+    SnapshotSender,
+    Learner,
+    MemberChange,
+    Message(MessageTarget),
+}
+
+/// A node that is ready to enter a situation, or is in it.
+pub(super) struct Scene {
+    pub(super) situation: Situation,
+    pub(super) node: Nodes,
+    /// The messages that the situation is about, if it is about some.
+    pub(super) messages: Option<Packets>,
+    /// The faults whose end lets it begin.
+    pub(super) holding_back: Vec<ActiveStep>,
+    /// The fault that has caused it, and is still in force.
+    pub(super) cause: Option<ActiveStep>,
+    /// What shows it, once it has begun.
+    pub(super) evidence: Option<Evidence>,
+}
+
+impl Situation {
+    /// Those that take the least time come first.
+    pub(super) fn all() -> impl Iterator<Item = Self> {
+        let states = [
+            Self::Follower,
+            Self::Leader,
+            Self::Restart,
+            Self::Compaction,
+            Self::Defragmentation,
+            Self::Election,
+            Self::Transfer,
+            Self::CatchUp,
+            Self::DeposedLeader,
+            Self::SnapshotReceiver,
+            Self::SnapshotSender,
+            Self::Learner,
+            Self::MemberChange,
+        ];
+        let messages = MessageTarget::all().filter(|it| *it != MessageTarget::Of(Kind::Snapshot));
+        states.into_iter().chain(messages.map(Self::Message))
+    }
+
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::Follower => "a follower",
+            Self::Leader => "a leader",
+            Self::Restart => "a restart",
+            Self::Compaction => "a compaction",
+            Self::Defragmentation => "a defragmentation",
+            Self::Election => "an election",
+            Self::Transfer => "a transfer",
+            Self::CatchUp => "a node that catches up",
+            Self::DeposedLeader => "a deposed leader",
+            Self::SnapshotReceiver => "the receiver of a snapshot",
+            Self::SnapshotSender => "the sender of a snapshot",
+            Self::Learner => "a learner",
+            Self::MemberChange => "a change of members",
+            Self::Message(target) => target.word(),
+        }
+    }
+
+    /// Its share of the episodes. Messages also have moves of their own, and two voters survive no
+    /// fault.
+    pub(super) const fn weight(self, nodes: u64) -> f64 {
+        match self {
+            Self::Message(_) => 0.15,
+            Self::Learner | Self::MemberChange if nodes < 4 => 0.01,
+            _ => 1.0,
+        }
+    }
+
+    /// How many faults follow each other in an episode. Only some situations outlast a fault, and
+    /// one that takes long to bring about is used for more.
+    pub(super) const fn faults_at_once(self) -> usize {
+        match self {
+            Self::Learner => 11,
+            Self::Follower | Self::Leader => 4,
+            _ => 1,
+        }
+    }
+
+    /// Whether a node enters it again when it is restarted in it.
+    pub(super) const fn resumes(self) -> bool {
+        use Situation::{Compaction, Defragmentation, Follower, Restart, SnapshotReceiver};
+        matches!(self, Follower | Restart | Compaction | Defragmentation | SnapshotReceiver)
+    }
+
+    /// Whether it lasts as long as a call, which may be very short.
+    pub(super) const fn is_call(self) -> bool {
+        matches!(self, Self::Compaction | Self::Defragmentation | Self::MemberChange)
+    }
+
+    /// Adds the steps that come before it.
+    pub(super) fn prepare(self, script: &mut Script<'_>) -> Scene {
+        let (messages, holding_back, cause, evidence) = Default::default();
+        let mut scene =
+            Scene { situation: self, node: Nodes::ONE, messages, holding_back, cause, evidence };
+        let role = match self {
+            Self::Restart | Self::Compaction | Self::Defragmentation => Nodes::ONE,
+            Self::Leader | Self::DeposedLeader | Self::MemberChange => Nodes::Leader,
+            Self::Transfer => script.pick(&[Nodes::Leader, Nodes::FOLLOWER]),
+            Self::Message(target) => {
+                let stopped = target.stop_at(script);
+                (scene.messages, scene.cause) = (Some(stopped.such), stopped.cause);
+                scene.evidence = Some(Evidence::Came(script.last_name()));
+                script.pick(&[Nodes::Sender, Nodes::Receiver])
+            }
+            _ => Nodes::FOLLOWER,
+        };
+        script.require(script.profile.nodes > 2 || role == Nodes::ONE || self == Self::Leader);
+        let node = script.name(role);
+        // A later name of the same step could not be that of this node.
+        if scene.messages.is_none() {
+            script.pause(0.0, 0.0);
+        }
+        scene.node = node;
+        match self {
+            Self::Restart => scene.holding_back.push(script.begin(Step::on(node, Action::Kill))),
+            Self::CatchUp => {
+                scene.holding_back.push(script.isolate(node));
+                script.pause(0.3, 0.8);
+            }
+            Self::DeposedLeader => {
+                scene.holding_back.push(script.isolate(node));
+                script.wait_for(Event::Commit);
+            }
+            Self::SnapshotReceiver | Self::SnapshotSender => {
+                scene.holding_back.push(script.isolate(node));
+                compact_without(script, node);
+                if self == Self::SnapshotSender {
+                    scene.node = script.name(Nodes::Leader);
+                }
+            }
+            Self::Learner => scene.evidence = Some(take_vote(script, node)),
+            _ => {}
+        }
+        scene
+    }
+}
+
+/// Lets the others drop the entries that a node misses while it is away.
+fn compact_without(script: &mut Script<'_>, away: Nodes) {
+    script.name(away);
+    let others = script.name(Nodes::Rest);
+    let elections = AWAY_ELECTIONS * (ELECTION_MAX_MS / script.profile.election_ms as f64).min(1.0);
+    if script.allows(Fault::Compact) {
+        script.pause(elections / 4.0, elections / 4.0);
+        return script.compact(others);
+    }
+    script.pause(elections, elections);
+    // Entries behind a snapshot may be kept for followers, but only in memory.
+    if script.allows(Fault::Kill) {
+        script.lasting(Step::on(others, Action::Kill), 0.05, 0.05);
+        script.wait_for_restart();
+    }
+}
+
+/// Brings a node back as a learner.
+fn take_vote(script: &mut Script<'_>, node: Nodes) -> Evidence {
+    let removed = script.begin(Step::on(node, Action::Remove));
+    script.step(Step::on(node, Action::AddLearner));
+    let evidence = Evidence::Acted(script.last_name());
+    script.wait_until_done();
+    script.end([removed]);
+    script.wait_until_done();
+    evidence
+}
+
+impl Scene {
+    /// Lets the situation begin, or begin again.
+    pub(super) fn begin(&mut self, script: &mut Script<'_>) {
+        script.end(self.holding_back.drain(..));
+        match self.situation {
+            Situation::Compaction => script.step(Step::on(self.node, Action::Compact)),
+            Situation::Defragmentation => script.step(Step::on(self.node, Action::Defragment)),
+            Situation::MemberChange => script.step(Step::on(Nodes::FOLLOWER, Action::Replace)),
+            Situation::Transfer => hand_over(script, Nodes::FOLLOWER),
+            Situation::Election => self.cause = Some(depose(script, Nodes::Leader, false)),
+            _ => {}
+        }
+        if self.situation.is_call() {
+            self.evidence = Some(Evidence::UnderWay(script.last_name()));
+        }
+    }
+
+    /// Lets it begin, and waits until it shows.
+    pub(super) fn enter(&mut self, script: &mut Script<'_>) {
+        self.begin(script);
+        let packets = |script: &Script<'_>, kind| {
+            MessageTarget::Of(kind).conditions(script).unwrap_or_default()
+        };
+        script.is_starting |= !matches!(self.situation, Situation::Message(_));
+        match self.situation {
+            Situation::Follower | Situation::Leader => script.wait_for(Event::Commit),
+            Situation::Restart => script.wait_until_done(),
+            Situation::Election | Situation::Transfer => script.wait_for(Event::TermChange),
+            Situation::CatchUp | Situation::DeposedLeader => {
+                script.wait_for(packets(script, Kind::Append).sent_to(self.node));
+            }
+            Situation::SnapshotReceiver => {
+                script.wait_for(packets(script, Kind::Snapshot).sent_to(self.node));
+            }
+            Situation::SnapshotSender => {
+                script.wait_for(packets(script, Kind::Snapshot).sent_by(self.node));
+            }
+            _ => return,
+        }
+        self.evidence = Some(Evidence::Came(script.last_name()));
+        // Otherwise the fault meets the very packet, and the node has not begun its work.
+        if script.chance(0.6) {
+            script.pause(0.0, 0.1);
+        }
+    }
+
+    /// Prepares the next fault of a situation that lasts. The last one may have changed the roles.
+    pub(super) fn renew(&mut self, script: &mut Script<'_>) {
+        script.wait_until_done();
+        script.wait_for_restart();
+        script.let_clients_observe();
+        if self.situation != Situation::Learner {
+            *self = self.situation.prepare(script);
+        }
+    }
+
+    /// Adds the steps that come after it.
+    pub(super) fn finish(self, script: &mut Script<'_>) {
+        script.end(self.holding_back.into_iter().chain(self.cause));
+        if self.situation == Situation::Learner {
+            script.wait_until_done();
+            script.step(Step::on(self.node, Action::Promote));
+        }
+    }
+}
