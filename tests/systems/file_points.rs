@@ -1,7 +1,7 @@
 //! Rules and steps end a node at one file operation.
 
 use crate::hunt::must_say;
-use crate::retest::{edit, project};
+use crate::retest::{START, edit, project};
 use std::fs;
 
 const HOLD: &str =
@@ -50,12 +50,13 @@ load: { workload: set, clients: 1, rate: 20 }\nwarm_up: 300ms\nsettle: 100ms\nst
 fn a_hunt_learns_the_file_operations_and_finds_a_bug_between_two() {
     let directory = project();
     let at = directory.path();
-    edit(&at.join("server.py"), "\".new\", \"wb\"", "\".new\", \"xb\"");
+    let check = "    assert not __import__('glob').glob(args.data + '/*.new'), 'leftover'";
+    edit(&at.join("server.py"), START, &format!("{check}\n{START}"));
     let hunt = "hunt ./adapter.yaml:described --moves operation --first --seed 1 -j2 --out h \
                 --without power_failure,failed_sync,cut,compact,replace,learner,transfer";
     must_say(at, hunt, 1, "was held at the last of: ");
     let page = fs::read_to_string(at.join("h/hunt.html")).expect("a page");
-    for part in ["FileExistsError", "before rename of", "title=\"violated\"", "left out, or not"] {
+    for part in ["leftover", "before rename of", "title=\"violated\"", "left out, or not"] {
         assert!(page.contains(part), "{part} is not in {page}");
     }
 }

@@ -22,7 +22,7 @@ pub(crate) fn edit(path: &Path, old: &str, new: &str) {
     fs::write(path, text.replace(old, new)).expect("a file");
 }
 
-const START: &str = "    asyncio.run(Server().run(args))";
+pub(crate) const START: &str = "    asyncio.run(Server().run(args))";
 
 const RESTART: &str = "cluster: { adapter: ./adapter.yaml, nodes: 1 }
 load: { workload: set, clients: 1, rate: 20 }

@@ -89,9 +89,12 @@ impl Naive {
         seq
     }
 
-    /// The payload of a segment is lost to a kill, with all data behind it.
-    pub(super) fn lose(&mut self, view: &PacketView, flow: usize) {
-        if view.proto == Proto::Tcp && has_data(view) && view.len > u32::from(view.header_len) {
+    /// The payload of a segment is lost to a kill, with all data behind it. So is the RST of the
+    /// node that is killed.
+    pub(super) fn lose(&mut self, view: &PacketView, flow: usize, is_from_dying: bool) {
+        let has_payload = has_data(view) && view.len > u32::from(view.header_len);
+        let is_last = is_from_dying && view.flags & tcp_flags::RST != 0;
+        if view.proto == Proto::Tcp && (has_payload || is_last) {
             let stall = Stall { from: view.seq, reset_at: None, rule: None };
             let stall = self.flows[flow].stalls.entry(view.src).or_insert(stall);
             stall.from = stall.from.min(view.seq);

@@ -283,7 +283,7 @@ impl Naive {
         self.link(link).packets += segments;
         if self.is_silent(link) {
             if self.is_from_dying(link) {
-                self.lose(view, flow);
+                self.lose(view, flow, true);
             }
             self.link(link).dropped += segments;
             self.silenced += segments;
@@ -377,7 +377,7 @@ impl Naive {
                         let nodes = if trigger.nodes == 0 { vec![sender.0] } else { named };
                         let held = trigger.drops_held;
                         if self.kills(trigger.fault) {
-                            self.lose(view, flow);
+                            self.lose(view, flow, nodes.contains(&sender.0));
                         }
                         let events = self.begin(trigger.fault, nodes, held, Some(link));
                         self.triggered.extend(events);

@@ -45,7 +45,7 @@ impl Naive {
         for one in std::mem::take(&mut self.held) {
             if held && self.ends_at(one.link, &nodes) {
                 if self.is_from_dying(one.link) && !one.trimmed {
-                    self.lose(&one.view, one.flow);
+                    self.lose(&one.view, one.flow, true);
                 }
                 let segments = u64::from(one.view.segments);
                 self.link(one.link).dropped += segments;
