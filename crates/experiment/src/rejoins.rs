@@ -41,6 +41,11 @@ pub struct Rejoined {
 }
 
 impl Rejoined {
+    /// Whether all members are back, as far as the adapter can show the opposite.
+    pub(super) fn has_all(&self) -> bool {
+        self.verdict == CheckVerdict::Holds
+    }
+
     pub(super) fn is_violated(&self) -> bool {
         self.verdict == CheckVerdict::Violated
     }

@@ -190,12 +190,16 @@ pub(crate) fn summarize(
     }
 }
 
-/// The checks that were made, although only a violation is listed.
+/// The checks that were made, although only a violation may be listed as a verdict.
 fn also_checked(found: &Findings, network: &Outcome) -> Vec<CheckName> {
     let mut reported = found.reported.iter().flatten().filter(|_| found.several_leaders.is_none());
     let has_terms = network.wire.is_none() && reported.any(|it| it.term.is_some());
     let all = [
         (CheckName::Processes, true),
+        (
+            CheckName::Rejoins,
+            found.rejoined.as_ref().is_some_and(crate::rejoins::Rejoined::has_all),
+        ),
         (CheckName::Data, found.is_gone.is_some()),
         (CheckName::Invariants, has_terms),
     ];
