@@ -2,16 +2,19 @@
 
 use super::failed;
 use raftq_common::Error;
+use raftq_common::clock::interrupted;
 use raftq_common::text::on_terminal;
 use raftq_control::status;
 use raftq_experiment::{leader, loads};
 use raftq_harness::adapter::Adapter;
 use raftq_harness::cluster::{Cluster, Options, Topology};
 use raftq_harness::workloads;
+use raftq_hunt::snapshot_check;
 use raftq_kernel::process::rootless;
 use raftq_results::directory::Reserved;
 use raftq_results::outcome::BAD_INPUT;
 use std::collections::BTreeSet;
+use std::path::Path;
 use std::process::ExitCode;
 
 /// The commands of `raftq adapter`.
@@ -91,10 +94,29 @@ fn check(name: &str) -> Result<bool, Error> {
     for unmatched in adapter.unmatched() {
         line("warning", &unmatched.to_string());
     }
+    if !works.contains("compact") && adapter.variants().all(|it| it != "small-log") {
+        missing.push("snapshots (`compact`, or a variant `small-log`)".into());
+    } else if adapter.protocol().is_none() {
+        line("warning", "snapshots were not tried: only a `protocol` shows them");
+    } else if is_right && !interrupted() {
+        try_snapshot(name, &directory.join("snapshot"));
+    }
     missing.extend(adapter.protocol().is_none().then(|| "protocol (a hunt finds it)".to_owned()));
     line("missing", &if missing.is_empty() { "nothing".into() } else { missing.join("; ") });
     allowed(&adapter, &works);
     Ok(is_right)
+}
+
+fn try_snapshot(adapter: &str, out: &Path) {
+    let advice = "let `compact` or the variant `small-log` keep fewer entries, and see whether \
+                  `protocol` describes the message";
+    match snapshot_check::is_sent(adapter, out) {
+        Ok(true) => line("works", "a follower that was away is sent a snapshot"),
+        Ok(false) => {
+            line("warning", &format!("no snapshot was sent in {}; {advice}", out.display()))
+        }
+        Err(error) => line("warning", &format!("snapshots were not tried: {error}")),
+    }
 }
 
 /// Prints what can be run with the requests that work.

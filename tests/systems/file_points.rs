@@ -47,6 +47,27 @@ load: { workload: set, clients: 1, rate: 20 }\nwarm_up: 300ms\nsettle: 100ms\nst
 }
 
 #[test]
+fn one_hold_stops_a_node_at_each_point_of_its_start_and_its_recovery() {
+    let directory = project();
+    let at = directory.path();
+    let scenario = "cluster: { adapter: ./adapter.yaml }
+load: { workload: set, clients: 1, rate: 20 }\nwarm_up: 300ms\nsettle: 100ms\nsteps:
+  - { node: n2, do: kill, name: down }
+  - { node: n2, do: { disk: { hold: { except: [Before  write log.new] } } } }
+  - { end: down }\n"
+        .to_owned();
+    let kills = "  - { until: disk_held }\n  - { node: sender, do: kill, for: 1ms }\n".repeat(3);
+    fs::write(at.join("s.yaml"), scenario + &kills).expect("a scenario");
+    must_say(at, "run s.yaml --out r", 0, "holds");
+    let events = fs::read_to_string(at.join("r/events.jsonl")).expect("its events");
+    // Only the recovery from the second kill finds that file.
+    let points = "ended before create log.new, after create log.new, before truncate log.new;";
+    assert!(events.contains(points), "{events}");
+    edit(&at.join("s.yaml"), "Before  write", "write");
+    must_say(at, "lint s.yaml", 4, "this is not a file point");
+}
+
+#[test]
 fn a_hunt_learns_the_file_operations_and_finds_a_bug_between_two() {
     let directory = project();
     let at = directory.path();

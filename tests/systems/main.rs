@@ -17,6 +17,7 @@ mod file_points;
 mod fleet;
 mod host_faults;
 mod hunt;
+mod idle_comparison;
 mod inputs;
 mod labs;
 mod loopback;

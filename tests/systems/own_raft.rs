@@ -174,6 +174,16 @@ fn the_check_of_an_adapter_shows_the_response_of_the_wrong_shape() {
 }
 
 #[test]
+fn the_check_of_an_adapter_says_whether_snapshots_occur() {
+    let directory = crate::retest::project();
+    let (at, check) = (directory.path(), "adapter check ./adapter.yaml:described");
+    crate::hunt::must_say(at, check, 0, "works      a follower that was away is sent a snapshot");
+    let install = "def install(self, snapshot, keep):";
+    crate::retest::edit(&at.join("server.py"), install, &format!("{install}\n        return"));
+    crate::hunt::must_say(at, check, 0, "warning    no snapshot was sent");
+}
+
+#[test]
 fn a_step_that_never_succeeds_is_named_with_its_response() {
     let step = "steps: [{ name: log in, run: once, get: /status, answers: [{ is: done }], keep: \
                 { token: body.token } }]\n";

@@ -9,6 +9,8 @@ use std::fmt;
 pub const TRACED: &str = "file operations: ";
 /// Begins the list of a `hold`.
 pub const HELD: &str = "it held the last of: ";
+/// Begins the points at which the node of a `hold: each` was ended. A semicolon ends them.
+pub const ENDED: &str = "the node was ended ";
 /// Begins the count of any other fault.
 pub const AFFECTED: &str = "operations affected: ";
 
@@ -21,7 +23,51 @@ pub struct FileOperation {
     pub files: String,
 }
 
+/// The moment before or after a file operation.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FilePoint {
+    /// The operation.
+    pub file: FileOperation,
+    /// Whether it has been carried out.
+    pub is_after: bool,
+}
+
+impl FilePoint {
+    /// Reads a text such as `before sync wal/*`.
+    #[must_use]
+    pub fn parse(text: &str) -> Option<Self> {
+        let (side, file) = text.trim().split_once(' ')?;
+        let is_after = side.eq_ignore_ascii_case("after");
+        let file = FileOperation::parse(file.trim_start())?;
+        (is_after || side.eq_ignore_ascii_case("before")).then_some(Self { file, is_after })
+    }
+
+    /// The points at which a remark says that a node was ended.
+    pub fn ended(remark: &str) -> impl Iterator<Item = Self> {
+        let list = remark.split_once(ENDED).unwrap_or_default().1;
+        list.split(';').next().unwrap_or_default().split(", ").filter_map(Self::parse)
+    }
+
+    /// `before` or `after`.
+    #[must_use]
+    pub const fn side(&self) -> &'static str {
+        if self.is_after { "after" } else { "before" }
+    }
+}
+
+impl fmt::Display for FilePoint {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}", self.side(), self.file)
+    }
+}
+
 impl FileOperation {
+    /// The moments before and after it.
+    #[must_use]
+    pub fn points(&self) -> [FilePoint; 2] {
+        [false, true].map(|is_after| FilePoint { file: self.clone(), is_after })
+    }
+
     /// The operation on all paths like this one.
     #[must_use]
     pub fn new(operation: Operation, path: &str) -> Self {
@@ -39,14 +85,16 @@ impl FileOperation {
 
     /// The operations that a remark lists after `start`.
     pub fn listed<'t>(remark: &'t str, start: &str) -> impl Iterator<Item = Self> + use<'t> {
+        remark.split_once(start).unwrap_or_default().1.split(", ").filter_map(Self::parse)
+    }
+
+    fn parse(text: &str) -> Option<Self> {
         use Operation::{Create, Remove, Rename, Sync, Truncate, Write};
-        let list = remark.split_once(start).unwrap_or_default().1;
-        list.split(", ").filter_map(|one| {
-            let (word, path) = one.split_once(' ')?;
-            let counted = path.strip_suffix("x)").and_then(|it| it.rsplit_once(" ("));
-            let mut all = [Write, Sync, Rename, Create, Remove, Truncate].into_iter();
-            Some(Self::new(all.find(|it| it.word() == word)?, counted.map_or(path, |it| it.0)))
-        })
+        let (word, path) = text.split_once(' ')?;
+        let counted = path.strip_suffix("x)").and_then(|it| it.rsplit_once(" ("));
+        let mut all = [Write, Sync, Rename, Create, Remove, Truncate].into_iter();
+        let operation = all.find(|it| it.word().eq_ignore_ascii_case(word))?;
+        Some(Self::new(operation, counted.map_or(path, |it| it.0).trim_start()))
     }
 }
 
@@ -81,6 +129,9 @@ mod tests {
         ] {
             let one = FileOperation::new(Operation::Sync, path);
             assert_eq!(one.files, files);
+            let [before, after] = one.points();
+            let remark = format!("n1: {ENDED}{before}, {after}; {HELD}{one}");
+            assert!(FilePoint::ended(&remark).eq([before, after]));
             let remark = format!("n1: {TRACED}{one}, {one} (3x)");
             assert!(FileOperation::listed(&remark, TRACED).eq([one.clone(), one]));
         }

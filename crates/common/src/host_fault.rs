@@ -60,7 +60,7 @@ pub struct IoFault {
 }
 
 /// What happens to an operation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Effect {
     /// It waits until the fault ends.
     Hang,
@@ -72,6 +72,11 @@ pub enum Effect {
         nth: u64,
         /// Whether it is carried out first.
         is_after: bool,
+    },
+    /// An operation waits at each file point, until the node has been ended there once.
+    HoldEach {
+        /// The points that pass, such as `before sync wal/*`.
+        except: Vec<String>,
     },
     /// It takes longer.
     Slow {

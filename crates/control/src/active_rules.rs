@@ -57,7 +57,8 @@ impl<'a> ActiveRules<'a> {
             }
             Effect::EndSilence(fault, node) => cx.attached.order(Order::EndSilence(fault, node))?,
             Effect::Jobs(jobs) => self.nemesis.order(&jobs),
-            Effect::Heal => self.nemesis.heal(),
+            Effect::Heal => self.nemesis.judge(|it, stop| it.heal(stop)),
+            Effect::Compare => self.nemesis.judge(|it, stop| it.compare(stop)),
             Effect::StopHealing => self.nemesis.stop_healing(),
             Effect::PauseLoad(is_paused) => self.nemesis.pause_load(is_paused),
             Effect::Reply(call, reply) => self.replies.push((call, reply)),

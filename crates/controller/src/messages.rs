@@ -128,7 +128,8 @@ pub enum Input<'a> {
         /// The data that its node loses when it ends, if any.
         loss: Option<String>,
     },
-    /// The result of [`Effect::Heal`]: an error says why the steps should not go on.
+    /// The result of [`Effect::Heal`] or [`Effect::Compare`]: an error says why the steps should
+    /// not go on.
     Healed(Result<(), String>),
     /// The request of the call with this number. It gets exactly one [`Effect::Reply`].
     Request(u64, Request<'a>),
@@ -207,7 +208,9 @@ pub enum Effect {
     Jobs(Vec<Job>),
     /// Wait until all members are back, and look for violations.
     Heal,
-    /// Give that up soon, now and later.
+    /// Compare the nodes, without a write.
+    Compare,
+    /// Give both up soon, now and later.
     StopHealing,
     /// Hold back the requests of clients, or let them go on.
     PauseLoad(bool),

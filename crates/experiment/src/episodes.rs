@@ -4,6 +4,7 @@
 //! with their evidence.
 
 use super::catch_up::{CatchUp, EXTENSION};
+use super::idle_comparison::{IdleComparisons, Sample};
 use super::{Experiment, loads, member_lists, replicas};
 use raftq_common::Error;
 use raftq_common::check::CheckName;
@@ -68,6 +69,7 @@ pub(super) struct StepFindings {
     /// Since when a member has not caught up, on the host's clock.
     pub(super) behind_since: Option<Duration>,
     pub(super) catch_up: CatchUp,
+    pub(super) idle: IdleComparisons,
     /// Whether a violation has ended the steps.
     pub(super) is_violated: bool,
 }
@@ -246,6 +248,22 @@ impl Judge for Episodes {
 
     fn pause_load(&self) -> Box<dyn std::any::Any> {
         Box::new(self.gate.close())
+    }
+
+    fn compare(&self, stop: &AtomicBool) -> Result<(), String> {
+        let (cluster, began, mut state) = (&self.cluster, now(), self.known().idle.clone());
+        state.begin();
+        let read = || Sample::read(cluster, &self.sessions, &self.members());
+        let compare = || {
+            while !stop.load(Ordering::Relaxed) && !state.see(read(), since(began), self.limit) {
+                pause((since(began) / 4).clamp(STEP, STEP_MAX));
+            }
+        };
+        cluster.clients().inside(compare).map_err(|e| e.to_string())?;
+        let (mut known, is_violated) = (self.known(), state.violation.is_some());
+        known.is_violated |= is_violated;
+        known.idle = state;
+        if is_violated { Err("`replicas` is violated".into()) } else { Ok(()) }
     }
 
     fn heal(&self, stop: &AtomicBool) -> Result<(), String> {

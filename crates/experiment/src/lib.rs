@@ -14,6 +14,7 @@ mod episodes;
 mod failovers;
 mod fast_clocks;
 mod fault_phase;
+mod idle_comparison;
 mod interrupt;
 pub mod judge;
 pub mod leader;
@@ -476,6 +477,7 @@ impl RunState<'_> {
         findings: &mut Findings,
     ) -> Result<(), Error> {
         let (has_recovered, is_violated) = (findings.has_recovered(), known.is_violated);
+        let idle = known.idle.clone();
         if findings.recovery.is_some() && self.run.wants(CheckName::Rejoins) {
             findings.rejoined =
                 Some(self.rejoins(cluster, sessions, (cut_for, known), has_recovered)?);
@@ -489,6 +491,7 @@ impl RunState<'_> {
         if has_recovered {
             findings.replicas = replicas::check(self.run, cluster, sessions, ended, is_decided)?;
         }
+        findings.replicas = replicas::with_idle(findings.replicas.take(), &idle);
         for i in 0..cluster.size() {
             let failed = cluster.check_clocks(i).err();
             findings.unhealed.extend(failed.map(|why| format!("{}: {why}", cluster.name(i))));

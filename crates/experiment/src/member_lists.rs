@@ -3,41 +3,48 @@
 use raftq_common::clock::wait_for;
 use raftq_common::text::shown;
 use raftq_harness::cluster::Cluster;
+use raftq_results::verdicts::CheckVerdict;
 use std::time::Duration;
 
 const CALL: Duration = Duration::from_millis(500);
 const STEP: Duration = Duration::from_millis(100);
 
-/// How two of the nodes that respond differ now. Call it in the namespace of the clients.
+/// The members that a node lists, if it does. Call all of these in the namespace of the clients.
+pub(super) fn of(cluster: &Cluster, node: usize) -> Option<String> {
+    cluster.adapter().lists_members().then(|| list(cluster, node).ok())?
+}
+
+/// How two of the nodes that respond differ now.
 pub(super) fn difference(cluster: &Cluster, nodes: &[usize]) -> Option<String> {
-    let nodes = nodes.iter().filter(|_| cluster.adapter().lists_members());
-    let mut lists =
-        nodes.filter_map(|node| Some((cluster.name(*node), list(cluster, *node).ok()?)));
-    let (first, usual) = lists.next()?;
-    let (other, odd) = lists.find(|(_, list)| *list != usual)?;
-    Some(format!("the members differ: {first} lists {usual}; {other} lists {odd}"))
+    cluster.adapter().lists_members().then(|| compare(cluster, nodes).err())?
 }
 
-/// The difference, if it stays the same for so long.
-pub(super) fn lasting_difference(
-    cluster: &Cluster,
-    nodes: &[usize],
-    lasting: Duration,
-) -> Option<String> {
-    let first = difference(cluster, nodes)?;
-    let has_changed = || (difference(cluster, nodes).as_ref() != Some(&first)).then_some(());
-    let has_lasted = wait_for("equal members", lasting, STEP, has_changed).is_err();
-    (has_lasted && !raftq_common::clock::interrupted()).then_some(first)
-}
-
-/// What the result has to say about the members, if no difference has lasted.
-pub(super) fn remark(cluster: &Cluster, nodes: &[usize]) -> String {
-    let error = |node: &usize| Some((cluster.name(*node), list(cluster, *node).err()?));
-    match nodes.iter().find_map(error) {
-        Some((node, why)) => format!("; the members of {node} were not compared: {}", shown(&why)),
-        None if difference(cluster, nodes).is_some() => "; their members still change".into(),
-        None => "; they list the same members".into(),
+/// The verdict on the members, and why. A difference has to stay the same for the whole `limit`.
+pub(super) fn judge(cluster: &Cluster, nodes: &[usize], limit: Duration) -> (CheckVerdict, String) {
+    let mut seen = Vec::new();
+    let equal = || compare(cluster, nodes).map_err(|difference| seen.push(difference)).ok();
+    let equal = wait_for("equal members", limit, STEP, equal);
+    seen.dedup();
+    match (equal, &seen[..]) {
+        (Ok(remark), _) => (CheckVerdict::Holds, remark),
+        (_, [one]) if !raftq_common::clock::interrupted() => (CheckVerdict::Violated, one.clone()),
+        _ => (CheckVerdict::NotMade, "the members did not stop changing".into()),
     }
+}
+
+/// What was found equal, or a difference.
+fn compare(cluster: &Cluster, nodes: &[usize]) -> Result<String, String> {
+    let all: Vec<_> = nodes.iter().map(|it| (cluster.name(*it), list(cluster, *it))).collect();
+    let mut lists = all.iter().filter_map(|(node, list)| Some((node, list.as_ref().ok()?)));
+    if let Some((first, usual)) = lists.next()
+        && let Some((other, odd)) = lists.find(|(_, list)| *list != usual)
+    {
+        return Err(format!("the members differ: {first} lists {usual}; {other} lists {odd}"));
+    }
+    Ok(match all.iter().find_map(|(node, list)| Some((node, list.as_ref().err()?))) {
+        Some((node, why)) => format!("the members of {node} were not compared: {}", shown(why)),
+        None => "they list the same members".into(),
+    })
 }
 
 fn list(cluster: &Cluster, node: usize) -> Result<String, String> {

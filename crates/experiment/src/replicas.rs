@@ -1,5 +1,6 @@
 //! The check `replicas`: whether all nodes have the same data at the end.
 
+use super::idle_comparison::IdleComparisons;
 use super::loads::LoadResults;
 use super::{Experiment, member_lists};
 use raftq_common::check::CheckName;
@@ -71,11 +72,12 @@ pub(super) fn check(
     let open = CheckVerdict::NotMade;
     let compared = cluster.clients().inside(|| comparison.run())?;
     // The members of a running cluster are part of its steady state.
-    let members = || member_lists::lasting_difference(cluster, &comparison.nodes, limit);
+    let members = || member_lists::judge(cluster, &comparison.nodes, limit);
     let has_members =
         compared == Compared::Same && run.running.is_none() && adapter.lists_members();
-    if has_members && let Some(detail) = cluster.clients().inside(members)? {
-        return Ok(Some(Checked::new(CheckName::Replicas, (CheckVerdict::Violated, detail))));
+    let members = has_members.then(|| cluster.clients().inside(members)).transpose()?;
+    if let Some(result) = members.clone().filter(|it| it.0 != CheckVerdict::Holds) {
+        return Ok(Some(Checked::new(CheckName::Replicas, result)));
     }
     let (verdict, mut detail) = match compared {
         Compared::Different(all) => {
@@ -109,10 +111,16 @@ pub(super) fn check(
             )
         }
     };
-    if has_members {
-        detail += &cluster.clients().inside(|| member_lists::remark(cluster, &comparison.nodes))?;
-    }
+    detail.extend(members.map(|(_, remark)| format!("; {remark}")));
     Ok(Some(Checked { check: CheckName::Replicas, verdict, detail }))
+}
+
+/// The result, together with that of the comparisons which steps have made.
+pub(super) fn with_idle(result: Option<Checked>, idle: &IdleComparisons) -> Option<Checked> {
+    if let Some(detail) = &idle.violation {
+        return Some(Checked::new(CheckName::Replicas, (CheckVerdict::Violated, detail)));
+    }
+    result.map(|it| Checked { detail: it.detail + &idle.remark().unwrap_or_default(), ..it })
 }
 
 /// Sessions that read from the called node, as far as the adapter can.

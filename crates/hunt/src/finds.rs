@@ -5,7 +5,7 @@ use super::editable_scenario::EditableScenario;
 use super::fault::Fault;
 use super::find_file;
 use super::moves::message_of;
-use super::pairs::evidence::{Attempt, last_file_operations};
+use super::pairs::evidence::{begun_pairs, last_file_operations};
 use super::runs::violated;
 use super::situations::Observations;
 use super::space::Plan;
@@ -87,7 +87,9 @@ impl ViolatingRun {
         let earliest = checks.iter().filter_map(|check| Some((time_of(summary, check)?, *check)));
         let (end, check) = earliest.min().unwrap_or((u64::MAX, &first.check));
         let evidence = evidence_of(summary, check);
-        let made = evidence.and_then(|it| it.lines.iter().map(|line| line.begin).min());
+        // An operation without a response may have begun many episodes earlier.
+        let answered = evidence.iter().flat_map(|it| &it.lines).filter(|it| it.end.is_some());
+        let made = answered.map(|line| line.begin).min();
         let scenario = EditableScenario::read(&plan.scenario).unwrap_or_default();
         let all = blame::begun_faults((&scenario.steps, &plan.faults), run.facts(), end);
         let blamed =
@@ -101,14 +103,11 @@ impl ViolatingRun {
         };
         let mut moves = blamed.and_then(|it| plan.moves.get(it)).cloned().unwrap_or_default();
         let was_read = |name: &str| message_of(name).is_none_or(|kind| shown.kinds.contains(&kind));
-        let begin_of = |episode: usize| shown.begun.get(episode).map_or(end, |at| end.min(*at));
+        let begin_of = |episode: usize| shown.begun.get(episode).copied().unwrap_or(u64::MAX);
         let span = blamed.map_or(0..0, |it| begin_of(it)..begin_of(it + 1));
         let facts: Vec<_> = run.facts().filter(|it| span.contains(&it.run_ns)).collect();
-        let pairs = plan.pairs.iter().filter(|it| it.has_begun(&facts));
-        let begun: Vec<_> = pairs.map(Attempt::name).collect();
-        moves.retain(
-            |name| if plan.pairs.is_empty() { was_read(name) } else { begun.contains(name) },
-        );
+        moves.retain(|name| plan.pairs.is_empty() && was_read(name));
+        moves.extend(begun_pairs(&plan.pairs, &facts, end));
         let symptoms = Symptom::all(summary);
         let brief = |it: Symptom| (it.name, it.detail.lines().next().unwrap_or_default().into());
         let word = first.check.replace(|c: char| !c.is_ascii_alphanumeric(), "-");

@@ -14,6 +14,7 @@
 //! jobs.rs             how many runs fit on the host
 //! attempts.rs         gives more time to moves that miss their situation
 //! survey.rs           finds the protocol of an adapter that has none
+//! snapshot_check.rs   whether an adapter leads to snapshots
 //! space.rs            the clusters of runs;  loads.rs  their clients
 //! move_choice.rs      chooses the moves of episodes
 //! moves/              what each move does
@@ -57,6 +58,7 @@ mod runs;
 mod script;
 pub mod shrink;
 mod situations;
+pub mod snapshot_check;
 mod space;
 mod state;
 mod step;

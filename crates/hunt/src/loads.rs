@@ -94,15 +94,25 @@ impl Loads {
         (has_any || adapter.promises().len() < 2).then_some(loads)
     }
 
+    /// The workloads beside registers and sets.
+    pub(super) fn further_workloads(&self) -> impl Iterator<Item = String> {
+        self.others.iter().filter_map(|it| it["workload"].as_str().map(Into::into))
+    }
+
     /// The loads of the n-th run with pairs. Each node has readers, a patient client, and a
     /// watcher if the system has watches: any node may be the one in the situation.
     pub(super) fn of_pairs(
         &self,
-        number: usize,
+        (number, needs_locks): (usize, bool),
         profile: &ClusterProfile,
         response_ms: Option<u64>,
     ) -> Value {
-        let usual = self.of_run((number, Traffic::Light, true), profile.election_ms, response_ms);
+        let locks = self.others.iter().position(|it| needs_locks && it["workload"] == "lock");
+        let usual = self.of_run(
+            (locks.unwrap_or(number), Traffic::Light, true),
+            profile.election_ms,
+            response_ms,
+        );
         let is_watch = |load: &&Value| load["workload"] == "watch";
         let usual = usual.as_array().into_iter().flatten().filter(|it| !is_watch(it));
         let mut watch = self.others.iter().find(is_watch).cloned();
@@ -122,9 +132,9 @@ impl Loads {
             load["timeout"] = millis((PATIENCE * profile.election_ms).clamp(2000, 6000));
             load
         });
-        let adjusted = |(i, load): (usize, &Value)| {
+        let adjusted = |load: &Value| {
             let mut load = load.clone();
-            if i == 0 && self.register.is_some() {
+            if load["workload"] == Register.description().name && load["keys"] == 1 {
                 (load["clients"], load["sticky"]) = ((2 * profile.nodes).into(), true.into());
                 load["mix"] = json!({ "read": 2, "write": 1 });
             } else {
@@ -132,7 +142,7 @@ impl Loads {
             }
             load
         };
-        usual.enumerate().map(adjusted).chain(patient).collect()
+        usual.map(adjusted).chain(patient).collect()
     }
 
     /// The loads of the n-th run with moves.

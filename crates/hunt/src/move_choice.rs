@@ -189,6 +189,7 @@ mod tests {
             recovery_ms: 10_000,
             kinds,
             background: Harm::None,
+            workloads: BTreeSet::new(),
             faults,
         }
     }

@@ -333,7 +333,7 @@ fn time_limit(scenario: &Value) -> Result<Duration, Error> {
     let recovery = Duration::from(scenario.recovers_within).max(adapter.recovers_within());
     let reads = |load: &Load| JUDGING + Duration::from(load.timeout).saturating_mul(scenario.nodes);
     let of_step = |step: &Step| match step.wait {
-        Some(Wait::Healed) => recovery,
+        Some(Wait::Healed | Wait::Compared) => recovery,
         Some(_) => step.within.map_or(ENDLESS * 3, Duration::from),
         None => Duration::ZERO,
     };

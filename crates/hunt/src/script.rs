@@ -15,6 +15,9 @@ use std::collections::BTreeSet;
 /// How many elections a step waits for an effect.
 const TIMEOUT_ELECTIONS: f64 = 3.5;
 
+/// In a wait for a node's own work, an election counts as so many milliseconds at most.
+const WORK_MAX_MS: f64 = 1000.0;
+
 /// What episodes have to know of a cluster.
 #[derive(Clone, Debug)]
 pub(super) struct ClusterProfile {
@@ -31,6 +34,8 @@ pub(super) struct ClusterProfile {
     pub(super) kinds: Option<BTreeSet<Kind>>,
     /// The harm of the rules that are active beside the episodes.
     pub(super) background: Harm,
+    /// The workloads that its clients can have.
+    pub(super) workloads: BTreeSet<String>,
     /// The faults that are possible and wanted.
     pub(super) faults: BTreeSet<Fault>,
 }
@@ -146,6 +151,17 @@ impl<'s> Script<'s> {
     pub(super) fn wait_until_done(&mut self) {
         let wait = Some(Wait::Until(Event::Done, 4 * self.profile.recovery_ms));
         self.step(Step { wait, ..Step::default() });
+    }
+
+    /// Compares the nodes, without a write.
+    pub(super) fn compare(&mut self) {
+        self.step(Step { wait: Some(Wait::Compared), ..Step::default() });
+    }
+
+    /// Waits for a node's own work, which takes no longer because its elections are slow.
+    pub(super) fn pause_for_work(&mut self, least: f64, most: f64) {
+        let scale = (WORK_MAX_MS / self.profile.election_ms as f64).min(1.0);
+        self.pause(least * scale, most * scale);
     }
 
     /// Lets the last step wait.

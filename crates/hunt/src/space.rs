@@ -416,6 +416,7 @@ impl Space {
             recovery_ms: self.recovery_ms,
             kinds: self.has_protocol.then(|| measured.kinds.clone()),
             background: Harm::of_rules(&plan.scenario),
+            workloads: self.loads.iter().flat_map(Loads::further_workloads).collect(),
             faults,
         };
         (plan, profile)

@@ -2,7 +2,7 @@
 
 use super::fault::Fault;
 use super::yaml::millis;
-use raftq_common::file_operations::FileOperation;
+use raftq_common::file_operations::{FileOperation, FilePoint};
 use raftq_common::host_fault::Operation;
 use raftq_core::wire::Kind;
 use serde_json::{Map, Value, json};
@@ -96,6 +96,8 @@ pub(super) enum Effect {
     OnPackets(Packets, Action),
     OnNodes(Nodes, Action),
     OnFile(Nodes, FileOperation, FileAction),
+    /// Holds nodes at each file point except these.
+    OnEachPoint(Nodes, Vec<FilePoint>),
     PauseLoad,
 }
 
@@ -119,6 +121,8 @@ pub(super) enum Wait {
     Until(Event, u64),
     /// With a commit, which has to come within the time.
     Expect(u64),
+    /// When the nodes are compared.
+    Compared,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -363,6 +367,10 @@ impl Step {
         Self::with(Effect::OnFile(nodes, file.clone(), action), fault).optional()
     }
 
+    pub(super) fn on_each_point(nodes: Nodes, except: Vec<FilePoint>) -> Self {
+        Self::with(Effect::OnEachPoint(nodes, except), Fault::FilePoint).optional()
+    }
+
     pub(super) fn pause_load() -> Self {
         Self::with(Effect::PauseLoad, Fault::Idle)
     }
@@ -401,6 +409,12 @@ impl Step {
             Some(Effect::OnFile(nodes, file, action)) => {
                 (step["node"], step["do"]) = (nodes.json(), action.json(file));
             }
+            Some(Effect::OnEachPoint(nodes, except)) => {
+                let list: Value = except.iter().map(ToString::to_string).collect();
+                let hold =
+                    if except.is_empty() { "each".into() } else { json!({ "except": list }) };
+                (step["node"], step["do"]) = (nodes.json(), json!({ "disk": { "hold": hold } }));
+            }
             Some(Effect::OnPackets(packets, action)) => {
                 let [links, conditions] = packets.json();
                 links.into_iter().for_each(|(key, nodes)| step[key] = nodes);
@@ -414,6 +428,7 @@ impl Step {
             Some(Wait::Until(event, ms)) => {
                 (step["until"], step["within"]) = (event.json(), millis(*ms));
             }
+            Some(Wait::Compared) => step["until"] = "compared".into(),
             Some(Wait::Expect(ms)) => {
                 (step["expect"], step["within"]) = (Event::Commit.json(), millis(*ms));
             }

@@ -46,9 +46,15 @@ pub trait Judge: Send + Sync {
     /// go on, if so. Gives up soon after `stop` is set.
     fn heal(&self, stop: &AtomicBool) -> Result<(), String>;
 
+    /// Compares the nodes without a write. The result and `stop` are as for `heal`.
+    fn compare(&self, stop: &AtomicBool) -> Result<(), String>;
+
     /// Whether no further episode is wanted.
     fn is_over(&self) -> bool;
 }
+
+/// [`Judge::heal`] or [`Judge::compare`].
+pub type JudgeTask = fn(&dyn Judge, &AtomicBool) -> Result<(), String>;
 
 /// Does jobs in the background. Dropping it gives up those that are under way.
 pub trait Jobs {
@@ -145,11 +151,11 @@ impl Host {
     }
 
     /// Begins to wait until all members are back. `None` if raftq does not drive the clients.
-    pub(crate) fn heal(&self, is_stopped: bool) -> Option<Box<dyn Healer>> {
+    pub(crate) fn heal(&self, is_stopped: bool, task: JudgeTask) -> Option<Box<dyn Healer>> {
         let judge = self.judge()?;
         Some(match &self.simulated {
             Some(simulated) => simulated.healer(),
-            None => Box::new(HealerThread::start(is_stopped, move |stop| judge.heal(stop))),
+            None => Box::new(HealerThread::start(is_stopped, move |stop| task(&*judge, stop))),
         })
     }
 

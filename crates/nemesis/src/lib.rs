@@ -131,9 +131,9 @@ impl<'a> Nemesis<'a> {
         self.worker.as_mut().expect("their rule was admitted").order(jobs);
     }
 
-    /// Begins to wait until all members are back.
-    pub fn heal(&mut self) {
-        let healer = self.host().and_then(|host| host.heal(self.is_healing_stopped));
+    /// Begins to wait for the cluster, in the background.
+    pub fn judge(&mut self, task: host::JudgeTask) {
+        let healer = self.host().and_then(|host| host.heal(self.is_healing_stopped, task));
         self.healer = Some(healer.unwrap_or_else(|| Box::new(healer::WithoutClients)));
     }
 

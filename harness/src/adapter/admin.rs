@@ -55,6 +55,12 @@ impl Adapter {
         call.is_some_and(|call| call.at == AskedNode::Target)
     }
 
+    /// Whether the system removes only a node that does not run.
+    #[must_use]
+    pub fn stops_before_removal(&self) -> bool {
+        self.inner.file.admin.get(&Admin::Remove).is_some_and(|call| call.stop_first)
+    }
+
     /// Makes such a request once. Returns an error if the adapter does not define the request, or
     /// if it cannot be made.
     pub fn administer(

@@ -316,6 +316,9 @@ pub(super) struct AdminRequest {
     /// The node that receives the request.
     #[serde(default)]
     pub(super) at: AskedNode,
+    /// For `remove`: the node is stopped before the request, and not after it.
+    #[serde(default)]
+    pub(super) stop_first: bool,
     /// The request.
     #[serde(flatten)]
     pub(super) ask: RequestSpec,

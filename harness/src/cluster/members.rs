@@ -6,7 +6,7 @@
 
 use super::{Cluster, STEP};
 use crate::adapter::{Admin, Joining, Subject};
-use crate::clock::{Deadline, pause, wait_for};
+use crate::clock::{Deadline, pause, since, wait_for};
 use crate::error::Context as _;
 use crate::system::{Failure, Response};
 use crate::{Error, Result};
@@ -61,6 +61,9 @@ impl Cluster {
         }
         // From now on, the process may end by itself.
         self.node(i).leaving = true;
+        if self.adapter.stops_before_removal() && self.node(i).runs() {
+            self.stop(i)?;
+        }
         let mut is_in_doubt = false;
         let removed = self.repeat(Admin::Remove, i, CALL_MAX, &mut || {
             is_in_doubt = true;
@@ -156,7 +159,9 @@ impl Cluster {
         asked: usize,
     ) -> Result<Result<String, String>> {
         let call = format!("{} was asked for `{what}` of {}", self.name(asked), self.name(target));
-        if what == Admin::Remove {
+        if what == Admin::Remove && self.adapter.stops_before_removal() {
+            return Ok(Err("`via` does not work with the adapter's `stop_first`".into()));
+        } else if what == Admin::Remove {
             let stays = |i: &usize| *i != target && !self.node(*i).leaving;
             let members = self.members();
             // A leader without a majority may be asked for anything, but this one may succeed.
@@ -249,7 +254,9 @@ impl Cluster {
             if self.has_given_up() {
                 return Err(Error::new(format!("gave up `{what}` of {name}; {last}")));
             }
-            if deadline.passed() {
+            // Faults may end the node again and again, and each new process gets the whole time.
+            let is_new = || since(self.node(target).started()) < DONE_MAX;
+            if deadline.passed() && !(self.adapter.asks_target(what) && is_new()) {
                 let why = format!("`{what}` of {name} was not done within {DONE_MAX:?}; {last}");
                 return Err(Error::new(why));
             }

@@ -250,6 +250,11 @@ impl Generator {
             3 | 4 => step["until"] = self.event_word().into(),
             5 | 6 => step["until"] = parse(self.pick(&CONDITIONS[3..6]).0),
             7 if is_experiment => step[self.pick(&["until", "expect"])] = "commit".into(),
+            8 if step.get("load").is_some() => {
+                step["until"] = "compared".into();
+                return step;
+            }
+            8 => step["until"] = "done".into(),
             _ => step["for"] = length.clone().into(),
         }
         if step["for"].is_null() && self.chance(70) {

@@ -188,7 +188,7 @@ impl Model<'_> {
     fn wait_of(&self, step: &Value, now: Span, in_force: Ms) -> Option<Span> {
         let time = |key: &str| step[key].as_str().map(parse_time);
         let (history, ready) = (self.history, self.quiet_after(now.hi, |_| true) + 2 * self.margin);
-        if step == "heal" {
+        if step == "heal" || step["until"] == "compared" {
             return Some(Span::new(
                 now.lo,
                 self.quiet_after(ready + HEALING, |_| true) + self.margin,
@@ -202,6 +202,7 @@ impl Model<'_> {
         // The times at which it may end, and whether it has to.
         let times: Vec<(Ms, bool)> = match until.as_str() {
             Some("commit") => vec![(now.lo, false)],
+            Some("done") => vec![(now.lo, false), (self.quiet_after(ready, |_| true) + 1, true)],
             Some(event) if CLUSTER_EVENTS.contains(&event) => {
                 history.leaders.iter().filter(|it| it.1.is_some()).map(|it| (it.0, true)).collect()
             }
@@ -250,7 +251,8 @@ impl Model<'_> {
         let Some((t, came, nodes)) = found else {
             return (expected.lo > self.history.end).then_some(expected);
         };
-        if step.get("until").is_some_and(|it| it != "commit") {
+        let has_nodes = |it: &Value| ["commit", "done", "compared"].iter().all(|word| it != word);
+        if step.get("until").is_some_and(has_nodes) {
             let node = |i: usize| nodes.get(i).map_or(0, |name| 1 << (name.as_bytes()[1] - b'1'));
             (self.steps.roles.sender, self.steps.roles.receiver) = (node(0), node(1));
         }

@@ -189,6 +189,10 @@ impl Judge for Shared {
         unreachable!("`healer` replaces it")
     }
 
+    fn compare(&self, _: &AtomicBool) -> Result<(), String> {
+        unreachable!("`healer` replaces it")
+    }
+
     fn is_over(&self) -> bool {
         false
     }

@@ -68,6 +68,7 @@ impl Waiting {
             Wait::Event(_, event) => event.word(),
             Wait::Commit { .. } => "commit",
             Wait::Done => "done",
+            Wait::Compared => "comparison",
             Wait::Healed => "heal",
         }
     }
@@ -128,8 +129,8 @@ impl Controller {
                     Some(event),
                 );
             }
-            // It has a limit of its own.
-            Wait::Healed => limit = Nanos::MAX,
+            // They have limits of their own.
+            Wait::Healed | Wait::Compared => limit = Nanos::MAX,
             Wait::Time | Wait::Done | Wait::Commit { .. } => {}
         }
         self.steps.last_wait = Some(index);
@@ -158,6 +159,7 @@ impl Controller {
             (Wait::Time, _) => format!("over after {seconds:.3} s"),
             (Wait::Healed, true) => format!("healed after {seconds:.3} s"),
             (Wait::Healed, false) => format!("not yet healed after {seconds:.3} s"),
+            (Wait::Compared, _) => format!("compared for {seconds:.3} s"),
             (Wait::Done, true) => format!("done after {seconds:.3} s"),
             (Wait::Done, false) => format!("not yet done after {seconds:.3} s"),
             (Wait::Packet(..), true) => format!("a packet {from}>{to} came after {seconds:.3} s"),
@@ -183,7 +185,8 @@ impl Controller {
     fn has_come(&mut self, waiting: &mut Waiting, file: &Table) -> Option<bool> {
         let is_starting = waiting.in_force_at.is_none() && !self.steps.is_stopped;
         let came = match waiting.wait {
-            Wait::Healed => return self.has_healed(waiting),
+            Wait::Healed => return self.is_judged(waiting, Effect::Heal),
+            Wait::Compared => return self.is_judged(waiting, Effect::Compare),
             Wait::Time => {
                 if is_starting {
                     let step = &file.steps.all[waiting.step?];
@@ -226,10 +229,10 @@ impl Controller {
             .then(|| self.stop_steps("its faults took too long, so its `expect` was not judged"))
     }
 
-    fn has_healed(&mut self, waiting: &mut Waiting) -> Option<bool> {
+    fn is_judged(&mut self, waiting: &mut Waiting, by: Effect) -> Option<bool> {
         if waiting.in_force_at.is_none() && self.is_in_force() && !self.has_jobs() {
             waiting.in_force_at = Some(self.t);
-            self.effects.push(Effect::Heal);
+            self.effects.push(by);
         }
         Some(waiting.healed.take()?.inspect_err(|why| self.stop_steps(why)).is_ok())
     }

@@ -2,11 +2,12 @@
 
 use super::files::matches;
 use super::last_operations::LastOperations;
+use super::sweep::Sweep;
 use crate::{lock, notify};
 use fastrand::Rng;
 use nix::errno::Errno;
 use raftq_common::clock::now;
-use raftq_common::file_operations::{AFFECTED, FileOperation, HELD, TRACED};
+use raftq_common::file_operations::{AFFECTED, ENDED, FileOperation, FilePoint, HELD, TRACED};
 use raftq_common::host_fault::{Effect, IoFault, Operation};
 use raftq_core::rules::host_faults::{Notice, Remark};
 use std::cell::LazyCell;
@@ -39,6 +40,9 @@ struct Active {
     /// The operations that have passed before a hang, or have counted for a hold.
     passed: u64,
     last: LastOperations,
+    /// Those up to the latest one that was held.
+    held: String,
+    sweep: Sweep,
     traced: Vec<String>,
     /// With a rate: when the operations so far are through.
     busy_until: Duration,
@@ -49,8 +53,8 @@ pub(super) struct Fate {
     operation: Operation,
     /// By the names of their rules.
     delays: Vec<(String, Duration)>,
-    /// The rules that hold it, and whether they do so after it is carried out.
-    holds: Vec<(String, bool)>,
+    /// The rules that hold it, and where.
+    holds: Vec<(String, FilePoint)>,
     fails: bool,
     /// Whether the kernel writes mapped pages, which the node has changed earlier.
     pub(super) is_write_back: bool,
@@ -71,6 +75,8 @@ impl Faults {
             hits: 0,
             passed: 0,
             last: LastOperations::default(),
+            held: String::new(),
+            sweep: Sweep::default(),
             traced: Vec::new(),
             busy_until: now(),
         };
@@ -81,16 +87,23 @@ impl Faults {
     pub(crate) fn end(&self, rule: &str) -> Remark {
         let ended = lock(&self.state).active.remove(rule);
         self.changed.notify_all();
-        let Active { fault, hits, last, traced, .. } = ended.filter(|it| it.hits > 0)?;
+        let Active { fault, hits, held, sweep, traced, .. } = ended.filter(|it| it.hits > 0)?;
         Some(match fault.effect {
-            Effect::Hold { .. } => format!("{HELD}{last}"),
+            Effect::HoldEach { .. } => {
+                let ended = sweep.ended().map(|points| format!("{ENDED}{points}; "));
+                format!("{}{HELD}{held}", ended.unwrap_or_default())
+            }
+            Effect::Hold { .. } => format!("{HELD}{held}"),
             Effect::Trace => format!("{TRACED}{}", traced.join(", ")),
             _ => format!("{AFFECTED}{hits}"),
         })
     }
 
     pub(crate) fn set_released(&self, is_released: bool) {
-        lock(&self.state).is_released = is_released;
+        let mut state = lock(&self.state);
+        state.is_released = is_released;
+        state.active.values_mut().for_each(|it| it.sweep.end_process());
+        drop(state);
         self.changed.notify_all();
     }
 
@@ -110,6 +123,8 @@ impl Faults {
         let (mut state, path) = (lock(&self.state), LazyCell::new(path));
         let (mut delays, mut holds, mut fails) = (Vec::new(), Vec::new(), false);
         let is_released = state.is_released;
+        let file = || FileOperation::new(operation, &or_dot(&path).to_string_lossy());
+        let has_name = || !path.to_string_lossy().ends_with(super::REMOVED);
         for (rule, active) in &mut state.active {
             let IoFault { of, files, effect } = &active.fault;
             let is_named = || {
@@ -131,6 +146,7 @@ impl Faults {
                     active.passed += u64::from(of.contains(&operation) && is_file);
                     active.passed == nth
                 }
+                Effect::HoldEach { .. } => !is_released && is_named() && has_name(),
                 _ => is_named(),
             };
             if !is_hit {
@@ -140,15 +156,23 @@ impl Faults {
                 Effect::Error(times) if active.hits >= times => continue,
                 Effect::Error(_) => fails = true,
                 Effect::Trace => {
-                    let path = or_dot(&path).to_string_lossy();
-                    let one = FileOperation::new(operation, &path).to_string();
-                    let is_new = !path.ends_with(super::REMOVED) && !active.traced.contains(&one);
+                    let one = file().to_string();
+                    let is_new = has_name() && !active.traced.contains(&one);
                     if is_new && active.traced.len() < TRACED_MAX {
                         active.traced.push(one);
                     }
                 }
                 Effect::Hang | Effect::HangAfter(_) => delays.push((rule.clone(), Duration::MAX)),
-                Effect::Hold { is_after, .. } => holds.push((rule.clone(), is_after)),
+                Effect::Hold { is_after, .. } => {
+                    holds.push((rule.clone(), FilePoint { file: file(), is_after }));
+                    active.held = active.last.to_string();
+                }
+                Effect::HoldEach { ref except } => {
+                    active.last.add(operation, or_dot(&path));
+                    let Some(point) = active.sweep.choose(&file(), except) else { continue };
+                    holds.push((rule.clone(), point));
+                    active.held = active.last.to_string();
+                }
                 Effect::Slow { by, jitter, rate } => {
                     let drawn =
                         (by + jitter.mul_f64(2.0 * active.rng.f64())).saturating_sub(jitter);
@@ -184,10 +208,13 @@ impl Faults {
     }
 
     fn is_killed_in_hold(&self, fate: &Fate, is_after: bool) -> bool {
-        fate.holds.iter().filter(|it| it.1 == is_after).any(|(rule, _)| {
+        fate.holds.iter().filter(|it| it.1.is_after == is_after).any(|(rule, point)| {
             // Under the lock, so that the notice precedes the response that ends the hold.
-            let state = lock(&self.state);
-            if state.lasts(rule) {
+            let mut state = lock(&self.state);
+            if state.lasts(rule)
+                && let Some(active) = state.active.get_mut(rule)
+            {
+                active.sweep.wait_at(point.clone());
                 notify(&Notice::Held(rule.clone()));
             }
             drop(state);

@@ -7,6 +7,7 @@
 //! layer.rs      passes operations on to the file system below (mounted.rs, passthrough.rs,
 //!               inodes.rs)
 //! faults.rs     delays them, or lets them fail;  last_operations.rs  those before a hold
+//! sweep.rs      the points of `hold: each`
 //! cache.rs      what was changed through the layer, and not synced:
 //!   names.rs      names, which a power failure undoes
 //!   torn.rs       writes, of which parts may survive it
@@ -26,6 +27,7 @@ mod layer;
 mod mounted;
 mod names;
 mod passthrough;
+mod sweep;
 mod syncfs;
 mod torn;
 mod unsynced;

@@ -51,9 +51,9 @@ impl Hunt {
                 );
                 let run = ended.run();
                 let found = ViolatingRun::of((StoredRun::at(&run), summary), plan, &shown, number);
-                let facts: Vec<_> = StoredRun::at(&run).facts().collect();
                 let blamed = found.as_ref().map(|it| it.moves.as_slice()).unwrap_or_default();
-                let missed = state.matrix.learn(&plan.pairs, (&facts, &shown), blamed);
+                let missed =
+                    state.matrix.learn(&plan.pairs, (&StoredRun::at(&run), &shown), blamed);
                 match found.map(|it| ViolatingRun { seconds, ..it }) {
                     Some(found) => self.keep(state, found, plan, ended)?,
                     None => why_inconclusive(summary, &run)

@@ -3,7 +3,7 @@
 use super::disturbance::Disturbance;
 use super::episode::{self, Aim};
 use super::evidence::Attempt;
-use super::file_points::Point;
+use super::file_points::row_of;
 use super::matrix::Matrix;
 use super::names;
 use super::situation::Situation;
@@ -11,10 +11,11 @@ use crate::fault;
 use crate::move_choice::{Episode, MoveSelection};
 use crate::script::{ClusterProfile, Script};
 use fastrand::Rng;
+use raftq_common::file_operations::FilePoint;
 use raftq_common::host_fault::Operation;
 
-/// The most file points of one episode.
-const POINTS_MAX: usize = 4;
+/// The most file points at which one sweep aims.
+const POINTS_MAX: usize = 40;
 
 /// So many misses count as much as reaching a pair once.
 const MISSES: u16 = 4;
@@ -34,10 +35,10 @@ pub(crate) struct PairPicker<'s> {
 
 #[derive(Clone)]
 struct AtPoint {
-    point: Point,
+    point: FilePoint,
     fault: Disturbance,
     situation: Situation,
-    place: usize,
+    row: String,
 }
 
 impl<'s> PairPicker<'s> {
@@ -50,37 +51,36 @@ impl<'s> PairPicker<'s> {
     ) -> Self {
         let is_named = |at, fault| names::of(at, fault).iter().any(|it| choice.includes_name(it));
         let wants_points = Disturbance::AT_POINTS.into_iter().any(|it| {
-            is_named(None, it) && obstacle(profile, Situation::Follower, (it, None)).is_none()
+            is_named(None, it)
+                && obstacle(profile, Situation::Follower, Aim::Faults(vec![it])).is_none()
         });
         let known = matrix.points.clone();
-        let mut admits = |row: &str, situation, aim: Aim, is_selected: bool| {
-            let cell = matrix.cell_mut(row, aim.0.name());
-            let why_not = obstacle(profile, situation, aim);
-            let why_not = why_not.or_else(|| (!is_selected).then(|| "not in --moves".into()));
-            let is_possible = why_not.is_none();
-            if cell.missed == 0 {
-                cell.why_not = why_not.unwrap_or_default();
-            }
-            is_possible
-        };
+        let mut admits =
+            |row: &str, fault: Disturbance, why_not: Option<String>, is_selected: bool| {
+                let cell = matrix.cell_mut(row, fault.name());
+                let why_not = why_not.or_else(|| (!is_selected).then(|| "not in --moves".into()));
+                let is_possible = why_not.is_none();
+                if cell.missed == 0 {
+                    cell.why_not = why_not.unwrap_or_default();
+                }
+                is_possible
+            };
         let pairs = Situation::all().flat_map(|at| Disturbance::all().map(move |it| (at, it)));
         let pairs = pairs.filter(|&(at, fault)| {
             let is_needed = wants_points && fault == Disturbance::Trace;
-            admits(at.name(), at, (fault, None), is_needed || is_named(Some(at), fault))
+            let why_not = obstacle(profile, at, Aim::Faults(vec![fault]));
+            admits(at.name(), fault, why_not, is_needed || is_named(Some(at), fault))
         });
         let (pairs, mut points) = (pairs.collect(), Vec::new());
         let ways =
-            |it: Point| known.ways_to(&it.file).into_iter().map(move |way| (it.clone(), way));
-        for (point, (situation, place)) in known.all().flat_map(ways) {
+            |it: FilePoint| known.ways_to(&it.file).into_iter().map(move |at| (it.clone(), at));
+        for (point, situation) in known.all().flat_map(ways) {
             for fault in Disturbance::AT_POINTS {
                 let is_selected = is_named(None, fault) || is_named(Some(situation), fault);
-                if admits(
-                    &point.name(situation),
-                    situation,
-                    (fault, Some(point.clone())),
-                    is_selected,
-                ) {
-                    points.push(AtPoint { point: point.clone(), fault, situation, place });
+                let row = row_of(&point, situation.name());
+                let why_not = obstacle(profile, situation, Aim::AtPoint(fault, point.clone()));
+                if admits(&row, fault, why_not, is_selected) {
+                    points.push(AtPoint { point: point.clone(), fault, situation, row });
                 }
             }
         }
@@ -93,19 +93,17 @@ impl<'s> PairPicker<'s> {
         (index, first): (usize, usize),
         rng: &mut Rng,
     ) -> Option<(Episode, Vec<Attempt>)> {
-        let is_new = |it: &AtPoint| {
-            it.fault == Disturbance::Kill && self.turns(&it.point.name(it.situation), it.fault) == 0
-        };
+        let is_new =
+            |it: &AtPoint| it.fault == Disturbance::Kill && self.turns(&it.row, it.fault) == 0;
         let share = POINT_SHARES[usize::from(!self.points.iter().any(is_new))];
         let has_faults = self.pairs.iter().any(|it| it.1 != Disturbance::Trace);
         let at_points = (rng.f64() < share || !has_faults).then(|| self.next_points(rng)).flatten();
-        let (situation, aims) =
-            self.next_trace().or(at_points).or_else(|| self.next_faults(rng))?;
+        let (situation, aim) = self.next_trace().or(at_points).or_else(|| self.next_faults(rng))?;
         let mut script = Script::new(self.profile, first, rng.u64(..));
         // A situation that does not come gets more time.
         let (reached, missed) = self.matrix.totals(situation.name());
         script.stretch = if missed > reached { 2 } else { 1 };
-        let attempts = episode::write(&mut script, index, situation, &aims);
+        let attempts = episode::write(&mut script, index, situation, aim);
         self.pending.extend(attempts.clone());
         let (moves, faults) = (attempts.iter().map(Attempt::name).collect(), script.used.clone());
         Some((Episode { moves, faults, steps: script.finish()? }, attempts))
@@ -119,14 +117,14 @@ impl<'s> PairPicker<'s> {
     }
 
     /// A situation whose file operations are not known. Those that take long come first.
-    fn next_trace(&self) -> Option<(Situation, Vec<Aim>)> {
+    fn next_trace(&self) -> Option<(Situation, Aim)> {
         let is_due = |(at, fault): &&(Situation, Disturbance)| {
             *fault == Disturbance::Trace && at.resumes() && self.turns(at.name(), *fault) == 0
         };
-        self.pairs.iter().rfind(is_due).map(|(at, fault)| (*at, vec![(*fault, None)]))
+        self.pairs.iter().rfind(is_due).map(|(at, fault)| (*at, Aim::Faults(vec![*fault])))
     }
 
-    fn next_faults(&self, rng: &mut Rng) -> Option<(Situation, Vec<Aim>)> {
+    fn next_faults(&self, rng: &mut Rng) -> Option<(Situation, Aim)> {
         let faults_at = |at| self.pairs.iter().filter(move |it| it.0 == at).map(|it| it.1);
         let size = Situation::faults_at_once;
         let due = |at: Situation| {
@@ -147,29 +145,38 @@ impl<'s> PairPicker<'s> {
             let missed = self.matrix.cell(at.name(), *it).missed;
             (self.turns(at.name(), *it), missed, (*it == Disturbance::Trace) != wants_trace)
         });
-        Some((at, faults.into_iter().take(size(at)).map(|it| (it, None)).collect()))
+        Some((at, Aim::Faults(faults.into_iter().take(size(at)).collect())))
     }
 
-    /// The points of one situation, in the order in which a node passes them.
-    fn next_points(&self, rng: &mut Rng) -> Option<(Situation, Vec<Aim>)> {
+    /// A sweep while points have not had a crash, and otherwise a single point.
+    fn next_points(&self, rng: &mut Rng) -> Option<(Situation, Aim)> {
         let mut all: Vec<_> = self.points.iter().collect();
         rng.shuffle(&mut all);
-        let missed = |it: &AtPoint| self.matrix.cell(&it.point.name(it.situation), it.fault).missed;
-        let turns = |it: &AtPoint| self.turns(&it.point.name(it.situation), it.fault);
-        all.sort_by_cached_key(|it| (turns(it), it.fault as u8, missed(it), rank(&it.point)));
+        let missed = |it: &AtPoint| self.matrix.cell(&it.row, it.fault).missed;
+        let turns = |it: &AtPoint| self.turns(&it.row, it.fault);
+        let is_known = |it: &AtPoint| self.matrix.has_reached(&it.point, it.fault);
+        all.sort_by_cached_key(|it| {
+            (turns(it), it.fault as u16 + missed(it) / 2, missed(it), is_known(it), rank(&it.point))
+        });
         let first = *all.first()?;
-        let kind = |it: &AtPoint| (it.situation, it.fault, turns(it));
-        // An earlier crash may have kept the node from a point.
-        let is_chained = first.situation.resumes() && first.fault.is_crash() && missed(first) == 0;
-        all.retain(|it| kind(it) == kind(first));
-        all.truncate(if is_chained { POINTS_MAX } else { 1 });
-        all.sort_by_key(|it| (it.place, it.point.is_after));
-        Some((first.situation, all.iter().map(|it| (it.fault, Some(it.point.clone()))).collect()))
+        let (situation, fault) = (first.situation, first.fault);
+        if !fault.is_crash() || self.matrix.cell(&first.row, fault).reached > 0 {
+            return Some((situation, Aim::AtPoint(fault, first.point.clone())));
+        }
+        all.retain(|it| it.fault == fault);
+        let own = all.iter().filter(|it| it.situation == situation && turns(it) == turns(first));
+        let expected: Vec<_> = own.take(POINTS_MAX).map(|it| it.point.clone()).collect();
+        // A point that was missed is rare, so it is taken wherever it comes.
+        let is_rare = |it: &FilePoint| {
+            self.matrix.points.was_missed(&it.file) && !self.matrix.has_reached(it, fault)
+        };
+        let except = self.matrix.points.all().filter(|it| !expected.contains(it) && !is_rare(it));
+        Some((situation, Aim::Sweep { fault, except: except.collect(), expected }))
     }
 }
 
 /// Operations that destroy or replace data come first, and a kill makes least of a sync.
-const fn rank(point: &Point) -> u8 {
+const fn rank(point: &FilePoint) -> u8 {
     match point.file.operation {
         Operation::Rename | Operation::Remove | Operation::Truncate => 0,
         Operation::Create | Operation::Write => 1,
@@ -180,7 +187,7 @@ const fn rank(point: &Point) -> u8 {
 /// Why a cluster does not allow a pair.
 fn obstacle(profile: &ClusterProfile, situation: Situation, aim: Aim) -> Option<String> {
     let mut script = Script::new(profile, 0, 0);
-    episode::write(&mut script, 0, situation, &[aim]);
+    episode::write(&mut script, 0, situation, aim);
     let missing = fault::list(&script.used - &profile.faults);
     script.finish().is_none().then(|| match missing.as_str() {
         "" => "it does not apply to this cluster".into(),

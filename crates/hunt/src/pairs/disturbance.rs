@@ -88,7 +88,7 @@ impl Disturbance {
     pub(super) fn meet(self, script: &mut Script<'_>, scene: &mut Scene) -> Evidence {
         let on_disk = match self {
             Self::Trace | Self::FailedWrite | Self::FailedSync | Self::FullDisk => {
-                Some(self.step(script, scene))
+                Some(self.step(script, scene.node, None))
             }
             // Whatever the node promises meanwhile is lost.
             Self::PowerFailure if script.allows(Fault::HangingDisk) => {
@@ -117,7 +117,7 @@ impl Disturbance {
                 script.wait_for(Event::Commit);
                 // Some of a follower's work comes only every few seconds.
                 let elections = if scene.situation == Situation::Follower { 6.0 } else { 1.5 };
-                script.pause(elections, elections);
+                script.pause_for_work(elections, elections);
                 Evidence::Traced(name)
             }
             Self::PowerFailure => {
@@ -146,7 +146,7 @@ impl Disturbance {
         // A learner may refuse all requests.
         let is_call = matches!(self, Self::Compact | Self::Defragment);
         script.require(!is_call || scene.situation != Situation::Learner);
-        let step = self.step(script, scene);
+        let step = self.step(script, scene.node, scene.messages.clone());
         let fault = script.begin(step.optional());
         let mut evidence = Evidence::Acted(script.last_name());
         if self.is_crash() || self == Self::Stop {
@@ -182,8 +182,12 @@ impl Disturbance {
         evidence
     }
 
-    fn step(self, script: &mut Script<'_>, scene: &Scene) -> Step {
-        let node = scene.node;
+    pub(super) fn step(
+        self,
+        script: &mut Script<'_>,
+        node: Nodes,
+        messages: Option<Packets>,
+    ) -> Step {
         let links = Packets::between(node, Nodes::Rest);
         let action = match self {
             Self::Trace => Action::TraceDisk,
@@ -217,7 +221,7 @@ impl Disturbance {
                 return rule.part_of(Fault::OneWay);
             }
             // Around the timeout of an election.
-            Self::Delay => return script.delay(scene.messages.clone().unwrap_or(links), 0.5, 1.3),
+            Self::Delay => return script.delay(messages.unwrap_or(links), 0.5, 1.3),
             Self::SlowLink => return script.delay(links, 0.05, 0.25),
             Self::NewLeader => return Step::on(Nodes::Leader, Action::Cut),
             Self::Transfer => {

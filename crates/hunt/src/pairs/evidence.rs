@@ -1,6 +1,8 @@
 //! What the events of a run have to show, so that a pair counts as reached.
 
-use raftq_common::file_operations::{AFFECTED, FileOperation, HELD, TRACED};
+use super::file_points::row_of;
+use super::situation::Situation;
+use raftq_common::file_operations::{AFFECTED, FileOperation, FilePoint, HELD, TRACED};
 use raftq_results::facts::Fact;
 use raftq_results::stored_run::TimedFact;
 use serde::{Deserialize, Serialize};
@@ -33,6 +35,8 @@ pub(super) enum Evidence {
     Traced(String),
     /// It has held this operation, and not another one that has the same pattern.
     Held(String, FileOperation),
+    /// Its node was ended at this point, among others.
+    EndedAt(String, FilePoint),
 }
 
 impl Evidence {
@@ -42,7 +46,8 @@ impl Evidence {
         | Self::UnderWay(step)
         | Self::Affected(step)
         | Self::Traced(step)
-        | Self::Held(step, _)) = self;
+        | Self::Held(step, _)
+        | Self::EndedAt(step, _)) = self;
         facts.iter().filter(move |it| it.rule == *step)
     }
 
@@ -63,6 +68,7 @@ impl Evidence {
                 Self::UnderWay(_) => is_done && *run_ns > fault_ns,
                 Self::Traced(_) => what.contains(TRACED),
                 Self::Affected(_) => what.contains(AFFECTED),
+                Self::EndedAt(_, point) => FilePoint::ended(what).any(|it| it == *point),
                 Self::Held(_, file) => {
                     FileOperation::listed(what, HELD).last().as_ref() == Some(file)
                 }
@@ -77,13 +83,29 @@ impl Evidence {
 }
 
 impl Attempt {
+    /// The same for each point at which its sweep has ended the node, in their order.
+    fn at_ended_points(&self, facts: &[TimedFact]) -> Vec<Self> {
+        let Evidence::EndedAt(step, _) = &self.fault_shown_by else { return Vec::new() };
+        let at = |point: FilePoint| {
+            let row = row_of(&point, &self.situation);
+            let fault_shown_by = Evidence::EndedAt(step.clone(), point);
+            let situation_shown_by = fault_shown_by.clone();
+            Self { point: Some(row), situation_shown_by, fault_shown_by, ..self.clone() }
+        };
+        self.fault_shown_by
+            .events(facts)
+            .flat_map(|it| FilePoint::ended(&it.what))
+            .map(at)
+            .collect()
+    }
+
+    pub(crate) fn needs_locks(&self) -> bool {
+        self.situation == Situation::Lease.name()
+    }
+
     /// Its row in the matrix.
     pub(super) fn row(&self) -> &str {
         self.point.as_ref().unwrap_or(&self.situation)
-    }
-
-    pub(crate) fn has_begun(&self, facts: &[TimedFact]) -> bool {
-        self.fault_shown_by.begun(facts).is_some()
     }
 
     pub(crate) fn name(&self) -> String {
@@ -91,6 +113,23 @@ impl Attempt {
             Some(point) => format!("{} {point}", self.fault),
             None => format!("{} at {}", self.fault, self.situation),
         }
+    }
+}
+
+/// The planned pairs, and those at further points that sweeps have come upon.
+pub(super) fn with_unplanned(planned: &[Attempt], facts: &[TimedFact]) -> Vec<Attempt> {
+    let episodes = planned.chunk_by(|a, b| a.episode == b.episode);
+    let made = episodes.flat_map(|pairs| pairs[0].at_ended_points(facts));
+    planned.iter().cloned().chain(made.filter(|it| !planned.contains(it))).collect()
+}
+
+/// The names of the pairs that these events have begun before a time. Of a sweep, that is the last.
+pub(crate) fn begun_pairs(planned: &[Attempt], facts: &[TimedFact], before_ns: u64) -> Vec<String> {
+    let has_begun = |it: &&Attempt| it.fault_shown_by.begun(facts).is_some_and(|at| at < before_ns);
+    let begun: Vec<_> = planned.iter().filter(has_begun).collect();
+    match begun.first().filter(|it| matches!(it.fault_shown_by, Evidence::EndedAt(..))) {
+        Some(sweep) => Vec::from_iter(sweep.at_ended_points(facts).last().map(Attempt::name)),
+        None => begun.into_iter().map(Attempt::name).collect(),
     }
 }
 
@@ -102,8 +141,8 @@ pub(crate) fn last_file_operations(facts: impl Iterator<Item = TimedFact>) -> Ve
         if let Some((_, operations)) = what.split_once(HELD) {
             lines = vec![format!("{} was held at the last of: {operations}", nodes.concat())];
             lines.extend(lost.take());
-        } else if action == "power_failure" {
-            lost = (!undo).then_some(what);
+        } else if action == "power_failure" && !undo {
+            lost = Some(what);
         }
     }
     lines

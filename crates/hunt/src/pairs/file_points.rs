@@ -1,7 +1,7 @@
 //! The file operations that a system's runs have shown, and the situations that lead to each.
 
 use super::situation::Situation;
-use raftq_common::file_operations::FileOperation;
+use raftq_common::file_operations::{FileOperation, FilePoint};
 use raftq_common::host_fault::Operation;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -10,14 +10,7 @@ use std::collections::BTreeMap;
 const OPERATIONS_MAX: usize = 500;
 
 /// After so many misses in one situation, another one is tried.
-const MISSES_MAX: u32 = 3;
-
-/// The moment before or after a file operation.
-#[derive(Clone, Debug, PartialEq)]
-pub(super) struct Point {
-    pub(super) file: FileOperation,
-    pub(super) is_after: bool,
-}
+const MISSES_MAX: u32 = 2;
 
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(super) struct FilePoints(Vec<(FileOperation, BTreeMap<String, Sightings>)>);
@@ -25,29 +18,21 @@ pub(super) struct FilePoints(Vec<(FileOperation, BTreeMap<String, Sightings>)>);
 /// One operation in one situation.
 #[derive(Clone, Copy, Default, Serialize, Deserialize)]
 struct Sightings {
-    /// Its place among the operations of the last trace.
-    place: usize,
     missed: u32,
 }
 
-impl Point {
-    pub(super) fn name(&self, situation: Situation) -> String {
-        let side = if self.is_after { "after" } else { "before" };
-        let FileOperation { operation, files } = &self.file;
-        format!("{side} {} of '{files}' at {}", operation.word(), situation.name())
-    }
+/// The row of a point in the matrix.
+pub(super) fn row_of(point: &FilePoint, situation: &str) -> String {
+    let FileOperation { operation, files } = &point.file;
+    format!("{} {} of '{files}' at {situation}", point.side(), operation.word())
 }
 
 impl FilePoints {
-    pub(super) fn add_trace(&mut self, situation: &str, traced: Vec<FileOperation>) {
-        for (place, file) in traced.into_iter().enumerate() {
-            if self.0.len() < OPERATIONS_MAX && self.0.iter().all(|it| it.0 != file) {
-                self.0.push((file.clone(), BTreeMap::new()));
-            }
-            if let Some(own) = self.sightings(&file, situation) {
-                own.place = place;
-            }
+    pub(super) fn add(&mut self, file: &FileOperation, situation: &str) {
+        if self.0.len() < OPERATIONS_MAX && self.0.iter().all(|it| it.0 != *file) {
+            self.0.push((file.clone(), BTreeMap::new()));
         }
+        self.sightings(file, situation);
     }
 
     /// Notes that an operation was awaited in vain.
@@ -57,22 +42,23 @@ impl FilePoints {
         }
     }
 
+    pub(super) fn was_missed(&self, file: &FileOperation) -> bool {
+        self.0.iter().any(|it| it.0 == *file && it.1.values().any(|own| own.missed > 0))
+    }
+
     fn sightings(&mut self, file: &FileOperation, situation: &str) -> Option<&mut Sightings> {
         Some(self.0.iter_mut().find(|it| it.0 == *file)?.1.entry(situation.into()).or_default())
     }
 
-    pub(super) fn all(&self) -> impl Iterator<Item = Point> {
-        let sides = |file: &FileOperation| {
-            [false, true].map(|is_after| Point { file: file.clone(), is_after })
-        };
-        self.0.iter().flat_map(move |(file, _)| sides(file))
+    pub(super) fn all(&self) -> impl Iterator<Item = FilePoint> {
+        self.0.iter().flat_map(|(file, _)| file.points())
     }
 
-    /// The situations in which an operation is aimed at, and its place in each.
+    /// The situations in which an operation is aimed at.
     ///
     /// What a follower does anyway is a single point. Any other rename is one in each procedure
     /// that has it: a recovery and a compaction may replace the same file.
-    pub(super) fn ways_to(&self, file: &FileOperation) -> Vec<(Situation, usize)> {
+    pub(super) fn ways_to(&self, file: &FileOperation) -> Vec<Situation> {
         let Some((_, seen)) = self.0.iter().find(|it| it.0 == *file) else { return Vec::new() };
         let mut ways: Vec<_> =
             Situation::all().filter_map(|it| Some((it, seen.get(it.name())?))).collect();
@@ -84,6 +70,6 @@ impl FilePoints {
                 && own.missed < MISSES_MAX
         });
         ways.truncate(procedures.count().max(1));
-        ways.into_iter().map(|(it, own)| (it, own.place)).collect()
+        ways.into_iter().map(|(it, _)| it).collect()
     }
 }

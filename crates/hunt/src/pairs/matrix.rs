@@ -1,13 +1,15 @@
 //! Which pairs of a situation and a fault a hunt has reached.
 
+use super::client_state;
 use super::disturbance::Disturbance;
-use super::evidence::{Attempt, Evidence};
-use super::file_points::{FilePoints, Point};
+use super::evidence::{Attempt, Evidence, with_unplanned};
+use super::file_points::{FilePoints, row_of};
 use super::situation::Situation;
 use crate::moves::message_of;
 use crate::situations::Observations;
 use minijinja::{Value, context};
-use raftq_results::stored_run::TimedFact;
+use raftq_common::file_operations::FilePoint;
+use raftq_results::stored_run::StoredRun;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -41,6 +43,11 @@ impl Matrix {
         self.rows.entry(row.into()).or_default().entry(fault.into()).or_default()
     }
 
+    /// Whether a point has had a fault, in any situation.
+    pub(super) fn has_reached(&self, point: &FilePoint, fault: Disturbance) -> bool {
+        Situation::all().any(|at| self.cell(&row_of(point, at.name()), fault).reached > 0)
+    }
+
     /// How often the pairs of a row were reached, and missed.
     pub(super) fn totals(&self, row: &str) -> (u32, u32) {
         let cells = self.rows.get(row).into_iter().flat_map(BTreeMap::values);
@@ -57,24 +64,34 @@ impl Matrix {
     pub(crate) fn learn(
         &mut self,
         attempts: &[Attempt],
-        (facts, shown): (&[TimedFact], &Observations),
+        (run, shown): (&StoredRun<'_>, &Observations),
         blamed: &[String],
     ) -> Option<String> {
         let (mut has_reached, mut last_miss) = (false, None);
-        for one in attempts {
+        let facts = &run.facts().collect::<Vec<_>>();
+        for one in with_unplanned(attempts, facts) {
             let fault_ns = one.fault_shown_by.begun(facts);
             let Some(at) = fault_ns.or_else(|| one.situation_shown_by.begun(facts)) else {
                 continue;
             };
             let message = message_of(&one.situation).filter(|_| one.point.is_none());
-            let has_come = one.situation_shown_by.is_in(facts, at);
+            let has_come = one.situation_shown_by.is_in(facts, at)
+                && (one.point.is_some() || client_state::shows(run, &one.situation, at));
             let why_not = match () {
                 () if !has_come => "the situation did not come",
                 () if !one.fault_shown_by.is_in(facts, at) => "the fault did not act",
                 () if !shown.has_seen(one.episode, message) => "no such message was read",
                 () => "",
             };
-            self.points.add_trace(&one.situation, one.fault_shown_by.traced(facts));
+            let held = match &one.situation_shown_by {
+                Evidence::Held(_, file) | Evidence::EndedAt(_, FilePoint { file, .. }) => {
+                    Some(file)
+                }
+                _ => None,
+            };
+            for file in one.fault_shown_by.traced(facts).iter().chain(held) {
+                self.points.add(file, &one.situation);
+            }
             let cell = self.cell_mut(one.row(), &one.fault);
             why_not.clone_into(&mut cell.why_not);
             // The violation may have ended the run before the fault showed its effect.
@@ -87,7 +104,7 @@ impl Matrix {
             }
             last_miss = Some(format!("no pair was reached; `{}`: {why_not}", one.name()));
             cell.missed = cell.missed.saturating_add(1);
-            if let Evidence::Held(_, file) = &one.situation_shown_by {
+            if let Some(file) = held {
                 self.points.miss(file, &one.situation);
             }
         }
@@ -105,11 +122,7 @@ impl Matrix {
         let pairs = format!(
             "Pairs of a situation and a fault: {reached} reached, of {all} with these options"
         );
-        let with = |fault| {
-            let is_reached =
-                |it: &Point| Situation::all().any(|at| self.cell(&it.name(at), fault).reached > 0);
-            self.points.all().filter(is_reached).count()
-        };
+        let with = |fault| self.points.all().filter(|it| self.has_reached(it, fault)).count();
         let seen = self.points.all().count();
         let points = format!(
             "File points: {seen} seen; {} with a kill, {} with a power failure, {} with an error",
@@ -131,11 +144,11 @@ impl Matrix {
             (self.runs > 0 && !rows.is_empty()).then(|| context! { title, rows, faults })
         };
         let situations = Situation::all().map(|it| it.name().to_owned()).collect();
-        let rows_of = |point: Point| {
+        let rows_of = |point: FilePoint| {
             let ways = self.points.ways_to(&point.file);
             Situation::all().filter_map(move |at| {
-                let is_open = ways.iter().any(|way| way.0 == at);
-                Some(point.name(at)).filter(|row| is_open || self.totals(row) != (0, 0))
+                let is_open = ways.contains(&at);
+                Some(row_of(&point, at.name())).filter(|row| is_open || self.totals(row) != (0, 0))
             })
         };
         let points = self.points.all().flat_map(rows_of).collect();

@@ -5,17 +5,18 @@
 //! situation.rs     how each situation is brought about
 //! disturbance.rs   what each fault does to a node in it
 //! episode.rs       the steps of some pairs
-//! evidence.rs      whether a run has reached a pair
+//! evidence.rs      whether a run has reached a pair;  client_state.rs  its watches and leases
 //! matrix.rs        what all runs have reached;  file_points.rs  the operations that they have seen
 //! choice.rs        which pairs come next
 //! names.rs         what `--moves` calls them
 //! ```
 
 pub(super) mod choice;
+mod client_state;
 mod disturbance;
 mod episode;
 pub(super) mod evidence;
 mod file_points;
 pub(super) mod matrix;
 pub(super) mod names;
-mod situation;
+pub(super) mod situation;

@@ -7,10 +7,8 @@ use crate::step::{Action, Event, Nodes, Packets, Step};
 use crate::target_messages::{MessageTarget, depose, hand_over};
 use raftq_core::wire::Kind;
 
-/// For how many elections a node is away before it needs a snapshot, and how many milliseconds
-/// count as an election at most.
+/// For how many elections a node is away before it needs a snapshot.
 const AWAY_ELECTIONS: f64 = 8.0;
-const ELECTION_MAX_MS: f64 = 1000.0;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Situation {
@@ -27,6 +25,8 @@ pub(super) enum Situation {
     SnapshotSender,
     Learner,
     MemberChange,
+    Watch,
+    Lease,
     Message(MessageTarget),
 }
 
@@ -61,6 +61,8 @@ impl Situation {
             Self::SnapshotSender,
             Self::Learner,
             Self::MemberChange,
+            Self::Watch,
+            Self::Lease,
         ];
         let messages = MessageTarget::all().filter(|it| *it != MessageTarget::Of(Kind::Snapshot));
         states.into_iter().chain(messages.map(Self::Message))
@@ -81,15 +83,17 @@ impl Situation {
             Self::SnapshotSender => "the sender of a snapshot",
             Self::Learner => "a learner",
             Self::MemberChange => "a change of members",
+            Self::Watch => "an open watch",
+            Self::Lease => "a lease",
             Self::Message(target) => target.word(),
         }
     }
 
-    /// Its share of the episodes. Messages also have moves of their own, and two voters survive no
-    /// fault.
+    /// Its share of the episodes. Messages also have moves of their own, watches and leases occur
+    /// in the other situations too, and two voters survive no fault.
     pub(super) const fn weight(self, nodes: u64) -> f64 {
         match self {
-            Self::Message(_) => 0.15,
+            Self::Message(_) | Self::Watch | Self::Lease => 0.15,
             Self::Learner | Self::MemberChange if nodes < 4 => 0.01,
             _ => 1.0,
         }
@@ -100,7 +104,7 @@ impl Situation {
     pub(super) const fn faults_at_once(self) -> usize {
         match self {
             Self::Learner => 11,
-            Self::Follower | Self::Leader => 4,
+            Self::Follower | Self::Leader | Self::Watch | Self::Lease => 4,
             _ => 1,
         }
     }
@@ -122,8 +126,8 @@ impl Situation {
         let mut scene =
             Scene { situation: self, node: Nodes::ONE, messages, holding_back, cause, evidence };
         let role = match self {
-            Self::Restart | Self::Compaction | Self::Defragmentation => Nodes::ONE,
-            Self::Leader | Self::DeposedLeader | Self::MemberChange => Nodes::Leader,
+            Self::Restart | Self::Compaction | Self::Defragmentation | Self::Watch => Nodes::ONE,
+            Self::Leader | Self::DeposedLeader | Self::MemberChange | Self::Lease => Nodes::Leader,
             Self::Transfer => script.pick(&[Nodes::Leader, Nodes::FOLLOWER]),
             Self::Message(target) => {
                 let stopped = target.stop_at(script);
@@ -157,6 +161,8 @@ impl Situation {
                     scene.node = script.name(Nodes::Leader);
                 }
             }
+            Self::Watch => script.require(script.profile.workloads.contains("watch")),
+            Self::Lease => script.require(script.profile.workloads.contains("lock")),
             Self::Learner => scene.evidence = Some(take_vote(script, node)),
             _ => {}
         }
@@ -164,16 +170,20 @@ impl Situation {
     }
 }
 
+/// The steps after which a follower has been sent a snapshot.
+pub(crate) fn send_snapshot(script: &mut Script<'_>) {
+    Situation::SnapshotReceiver.prepare(script).enter(script);
+}
+
 /// Lets the others drop the entries that a node misses while it is away.
 fn compact_without(script: &mut Script<'_>, away: Nodes) {
     script.name(away);
     let others = script.name(Nodes::Rest);
-    let elections = AWAY_ELECTIONS * (ELECTION_MAX_MS / script.profile.election_ms as f64).min(1.0);
     if script.allows(Fault::Compact) {
-        script.pause(elections / 4.0, elections / 4.0);
+        script.pause_for_work(AWAY_ELECTIONS / 4.0, AWAY_ELECTIONS / 4.0);
         return script.compact(others);
     }
-    script.pause(elections, elections);
+    script.pause_for_work(AWAY_ELECTIONS, AWAY_ELECTIONS);
     // Entries behind a snapshot may be kept for followers, but only in memory.
     if script.allows(Fault::Kill) {
         script.lasting(Step::on(others, Action::Kill), 0.05, 0.05);
@@ -217,7 +227,9 @@ impl Scene {
         };
         script.is_starting |= !matches!(self.situation, Situation::Message(_));
         match self.situation {
-            Situation::Follower | Situation::Leader => script.wait_for(Event::Commit),
+            Situation::Follower | Situation::Leader | Situation::Watch | Situation::Lease => {
+                script.wait_for(Event::Commit);
+            }
             Situation::Restart => script.wait_until_done(),
             Situation::Election | Situation::Transfer => script.wait_for(Event::TermChange),
             Situation::CatchUp | Situation::DeposedLeader => {

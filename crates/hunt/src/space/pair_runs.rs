@@ -1,16 +1,20 @@
 //! The runs that consist of pairs of a situation and a fault, and their place among the others.
 
 use super::{Measured, Plan, STEPS, Space};
+use crate::attempts::Reachability;
 use crate::fault::Fault;
-use crate::move_choice::MoveSelection;
+use crate::move_choice::{Chosen, MoveSelection};
 use crate::moves::openings::LAST_RUN;
 use crate::pairs::choice::PairPicker;
 use crate::pairs::evidence::Attempt;
 use crate::pairs::matrix::Matrix;
+use crate::pairs::situation::send_snapshot;
+use crate::script::Script;
 use crate::survivable::drop_checks_of_calm;
 use crate::{step, yaml};
 use fastrand::Rng;
 use raftq_common::Error;
+use raftq_core::wire::Kind;
 use serde_json::Value;
 
 /// Their clusters in turn, as indices in `CLUSTERS`: three and four nodes, with frequent snapshots.
@@ -43,6 +47,22 @@ impl Space {
         Ok(Some(plan))
     }
 
+    /// A run that only brings about a snapshot.
+    pub(crate) fn snapshot_run(&self) -> Option<Value> {
+        let (planned, election_ms, response_ms, episodes) = Default::default();
+        let (chosen, reach) = (&mut Chosen::new(), &Reachability::default());
+        let kinds = [Kind::Snapshot].into();
+        let measured =
+            Measured { planned, election_ms, response_ms, kinds, episodes, chosen, reach };
+        let (Plan { mut scenario, .. }, profile) = self.profile(TURNS[0], false, &measured);
+        let mut script = Script::new(&profile, 0, 0);
+        script.stretch = 2;
+        send_snapshot(&mut script);
+        scenario["steps"] = step::episode(&script.finish()?).collect();
+        scenario["load"] = self.loads.as_ref()?.of_pairs((0, false), &profile, None);
+        Some(scenario)
+    }
+
     fn plan_pairs(
         &self,
         (measured, matrix, pending): (&Measured<'_>, &mut Matrix, Vec<Attempt>),
@@ -73,7 +93,9 @@ impl Space {
         scenario["seed"] = rng.u32(..).into();
         if let Some(loads) = &self.loads {
             scenario["warm_up"] = "400ms".into();
-            scenario["load"] = loads.of_pairs(number, &profile, measured.response_ms);
+            let needs_locks = plan.pairs.iter().any(Attempt::needs_locks);
+            scenario["load"] =
+                loads.of_pairs((number, needs_locks), &profile, measured.response_ms);
         }
         (!plan.pairs.is_empty()).then_some(plan)
     }
@@ -82,9 +104,6 @@ impl Space {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::attempts::Reachability;
-    use crate::move_choice::Chosen;
-    use raftq_core::wire::Kind;
     use std::collections::BTreeSet;
 
     /// So many runs, none of which has ended.

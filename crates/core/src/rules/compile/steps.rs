@@ -166,6 +166,11 @@ impl<'c, 's, 'l> Compiler<'c, 's, 'l> {
         let wait = entry.until.as_ref().and_then(|until| self.wait(until, &name, sink));
         let is_paused =
             entry.pauses_load || self.open.iter().any(|i| self.steps.all[*i].pauses_load());
+        if wait == Some(Wait::Compared) && !is_paused {
+            let wrong = Diagnostic::error("nodes cannot be compared while the clients write");
+            let help = "put the step `{ load: pause }` before it";
+            sink.push(wrong.at(entry.rule.span).rule(name.as_str()).help(help));
+        }
         if is_paused && wait.as_ref().is_some_and(Wait::needs_clients) {
             let wrong = Diagnostic::error("this step waits for a client while the load is paused");
             let help = "`end` the step that has `load: pause` first";
@@ -313,6 +318,7 @@ impl<'c, 's, 'l> Compiler<'c, 's, 'l> {
             Awaited::Commit => Wait::Commit { is_expected: false },
             Awaited::ExpectedCommit => Wait::Commit { is_expected: true },
             Awaited::Done => Wait::Done,
+            Awaited::Compared => Wait::Compared,
             Awaited::Healed => Wait::Healed,
         })
     }

@@ -27,6 +27,7 @@ pub(crate) const SIDES: &[&str] = &["from", "to", "between"];
 const HEAL: &str = "heal";
 const COMMIT: &str = "commit";
 const DONE: &str = "done";
+const COMPARED: &str = "compared";
 const PAUSE: &str = "pause";
 
 /// One step.
@@ -51,6 +52,7 @@ pub(in crate::rules) enum Awaited {
     Commit,
     ExpectedCommit,
     Done,
+    Compared,
     Healed,
 }
 
@@ -109,6 +111,11 @@ fn step(reader: &mut Reader<'_>, node: &Node, number: usize) -> Option<StepEntry
     {
         let error = Diagnostic::error("no cluster can commit within 0s").at(within.span);
         reader.report(error.help("allow for an election, as in `within: 10s`"));
+    }
+    if let (Some(within), Some(At { value: Awaited::Compared, .. })) = (&entry.within, &entry.until)
+    {
+        let error = Diagnostic::error("a comparison has no `within`").at(within.span);
+        reader.report(error.help("remove it; the scenario's `recovers_within` is its limit"));
     }
     combinations(reader, &object, node);
     entry.rule.broken = reader.sink.errors() > before;
@@ -179,11 +186,16 @@ fn until(reader: &mut Reader<'_>, node: &Node) -> Option<At<Awaited>> {
         if is_word(text, COMMIT) {
             return Some(At { value: Awaited::Commit, span });
         }
+        if is_word(text, COMPARED) {
+            return Some(At { value: Awaited::Compared, span });
+        }
         if is_word(text, DONE) {
             return Some(At { value: Awaited::Done, span });
         }
         let events = Event::WORDS.iter().map(|(word, event)| (*word, Some(*event)));
-        let event = reader.one_of(node, events.chain([(COMMIT, None), (DONE, None)]))?.value?;
+        let event = reader
+            .one_of(node, events.chain([COMMIT, DONE, COMPARED].map(|it| (it, None))))?
+            .value?;
         return Some(At { value: Awaited::Event(event), span });
     }
     let object = reader.object(node, "`until`", &[SIDES, conditions::KEYS].concat())?;
@@ -240,7 +252,11 @@ forms!(StepEntry, "Step", |generator| {
             "load": { "description": "The clients send no request.", "const": PAUSE },
             "until": {
                 "description": "What ends the step, and with it its rule or fault.",
-                "anyOf": [generator.subschema_for::<Event>(), { "enum": [COMMIT, DONE] }, packet],
+                "anyOf": [
+                    generator.subschema_for::<Event>(),
+                    { "enum": [COMMIT, DONE, COMPARED] },
+                    packet,
+                ],
             },
             "expect": {
                 "description": "As `until`, but `progress` is violated if it does not come.",

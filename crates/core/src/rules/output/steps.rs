@@ -57,6 +57,7 @@ pub(super) fn describe(table: &Table, step: &Step) -> String {
         Wait::Commit { is_expected: false } => until("a commit"),
         Wait::Commit { is_expected: true } => until("a commit, which has to come"),
         Wait::Done => until("the end of all actions on nodes"),
+        Wait::Compared => until("the nodes are compared"),
         Wait::Healed => "heal".into(),
     }));
     parts.join("; ")

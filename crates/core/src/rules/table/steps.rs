@@ -95,6 +95,8 @@ pub enum Wait {
     Healed,
     /// All actions on nodes that were ordered are carried out.
     Done,
+    /// The data and the members of all nodes are compared, without a write.
+    Compared,
 }
 
 /// The links of a step.
@@ -178,7 +180,7 @@ impl Wait {
         match self {
             Self::Commit { .. } => true,
             Self::Event(_, event) => event.is_of_harness(),
-            Self::Time | Self::Done | Self::Packet(..) | Self::Healed => false,
+            Self::Time | Self::Done | Self::Packet(..) | Self::Healed | Self::Compared => false,
         }
     }
 }

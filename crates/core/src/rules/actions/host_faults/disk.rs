@@ -12,6 +12,7 @@ use crate::yaml::document::Node;
 use crate::yaml::reader::Reader;
 use crate::yaml::word::{Word, all_words};
 use raftq_common::Result;
+use raftq_common::file_operations::FilePoint;
 use raftq_common::host_fault::{Damage, Effect, FileDamage, IoFault, Operation};
 use schemars::json_schema;
 use serde::{Deserialize, Serialize};
@@ -40,6 +41,8 @@ pub enum DiskFault {
 /// The most bits or pages of a file that are damaged.
 const DAMAGE_MAX: u64 = 100_000;
 
+const EACH: &str = "each";
+
 const EVERYTHING: [Operation; 3] = [Operation::Read, Operation::Write, Operation::Sync];
 
 fields!(DISK, schema:
@@ -58,6 +61,7 @@ fields!(HOLD, hold_schema:
     "before": Operations = "The kind of operation that waits before it is carried out.",
     "after": Operations = "The kind of operation that is carried out, but does not return.",
     "count": u32 = "Which of the matching operations waits. Default: 1, the first.",
+    "except": Vec<String> = "Holds at each point but these, such as `before sync wal/*`.",
     "files": String = "A pattern for names or paths in the data directory, such as `*.snap`.",
 );
 fields!(SLOW, slow_schema:
@@ -88,7 +92,9 @@ struct FileDamageForm;
 struct Operations;
 
 forms!(HangForm, "HangingDisk", |all| hang_schema(all));
-forms!(HoldForm, "HeldOperation", |all| hold_schema(all));
+forms!(HoldForm, "HeldOperation", |all| json_schema!({
+    "anyOf": [{ "const": EACH }, hold_schema(all)],
+}));
 forms!(SlowForm, "SlowDisk", |all| json_schema!({
     "anyOf": [all.subschema_for::<Nanos>(), slow_schema(all)],
 }));
@@ -189,7 +195,24 @@ fn hang(reader: &mut Reader<'_>, node: &Node) -> Option<HostFault> {
 }
 
 fn hold(reader: &mut Reader<'_>, node: &Node) -> Option<HostFault> {
+    let each = |except| {
+        io(Some(vec![Operation::Write, Operation::Sync]), None, Effect::HoldEach { except })
+    };
+    if is_short(node) {
+        if reader.text(node)?.value.eq_ignore_ascii_case(EACH) {
+            return Some(each(Vec::new()));
+        }
+        let help = "write `hold: { after: sync }`, or `hold: each`";
+        return refuse(reader, node, "`hold` needs `before`, `after` or `each`", help);
+    }
     let object = reader.object(node, "`hold`", HOLD)?;
+    if object.get("except").is_some() {
+        if HOLD.iter().filter(|key| object.get(key).is_some()).count() > 1 {
+            let help = "leave out the other keys: it holds at each point that is not listed";
+            return refuse(reader, node, "`except` has to be the only key of `hold`", help);
+        }
+        return reader.field(&object, "except", |it, list| it.one_or_list(list, point)).map(each);
+    }
     let is_after = object.get("after").is_some();
     if is_after == object.get("before").is_some() {
         let why = "`hold` takes either `before` or `after`";
@@ -199,6 +222,14 @@ fn hold(reader: &mut Reader<'_>, node: &Node) -> Option<HostFault> {
     let effect = Effect::Hold { nth: count.map_or(1, |count| count.value), is_after };
     let of = reader.field(&object, if is_after { "after" } else { "before" }, operations);
     Some(io(of, reader.field(&object, "files", pattern), effect))
+}
+
+fn point(reader: &mut Reader<'_>, node: &Node) -> Option<String> {
+    let Some(point) = FilePoint::parse(&reader.text(node)?.value) else {
+        let help = "write `before` or `after`, an operation and a path, as in `after sync wal/*`";
+        return refuse(reader, node, "this is not a file point", help);
+    };
+    Some(point.to_string())
 }
 
 fn slow(reader: &mut Reader<'_>, node: &Node) -> Option<HostFault> {
@@ -278,6 +309,10 @@ fn io_shown(IoFault { of, files, effect }: &IoFault) -> String {
                 if is_after { "after" } else { "before" }
             );
         }
+        Effect::HoldEach { ref except } if except.is_empty() => return "hold at each point".into(),
+        Effect::HoldEach { ref except } => {
+            return format!("hold at each point except {}", except.len());
+        }
         Effect::Error(u64::MAX) => "EIO".into(),
         Effect::Error(times) => format!("EIO {times}x"),
         Effect::Slow { by, jitter, rate } => {
@@ -304,7 +339,13 @@ impl HostFault {
     /// Whether it holds one file operation.
     #[must_use]
     pub const fn is_hold(&self) -> bool {
-        matches!(self, Self::Disk(DiskFault::Io(IoFault { effect: Effect::Hold { .. }, .. })))
+        matches!(
+            self,
+            Self::Disk(DiskFault::Io(IoFault {
+                effect: Effect::Hold { .. } | Effect::HoldEach { .. },
+                ..
+            }))
+        )
     }
 }
 
@@ -314,7 +355,9 @@ impl Fault for DiskFault {
             return Properties { needs: Needs::Disk, may_be_fatal: true, impact: Impact::Doubtful };
         };
         let impact = match *effect {
-            Effect::Hang | Effect::HangAfter(_) | Effect::Hold { .. } => Impact::Out,
+            Effect::Hang | Effect::HangAfter(_) | Effect::Hold { .. } | Effect::HoldEach { .. } => {
+                Impact::Out
+            }
             Effect::Slow { by, jitter, rate: None } => Impact::Slow((by + jitter).into()),
             Effect::Slow { .. } => Impact::Slow(Nanos::MAX),
             Effect::Trace => Impact::Slow(Nanos::ZERO),
