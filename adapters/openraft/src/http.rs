@@ -12,16 +12,20 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Request, StatusCode};
 use hyper_util::rt::TokioIo;
-use openraft::ReadPolicy;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ClientWriteError, RaftError};
+use openraft::{RaftMetrics, ReadPolicy};
 use serde::Serialize;
 use serde_json::{from_slice, json};
 use tokio::net::TcpListener;
 use tokio::time::{sleep, timeout};
 
-use crate::store::{Command, Machine};
-use crate::{Error, Raft};
+use crate::admin::Admin;
+use crate::id::Id;
+use crate::kv::Command;
+use crate::network::{RECEIVER, SnapshotRequest};
+use crate::store::Machine;
+use crate::{Error, Raft, Types, join};
 
 /// A leader that is cut off from the majority can keep a request waiting without end.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -35,9 +39,10 @@ pub(crate) enum Port {
 }
 
 pub(crate) struct Server {
-    pub(crate) id: u64,
+    pub(crate) id: Id,
     pub(crate) raft: Raft,
     pub(crate) machine: Machine,
+    pub(crate) peers: BTreeMap<u64, SocketAddr>,
     pub(crate) clients: BTreeMap<u64, SocketAddr>,
 }
 
@@ -63,44 +68,101 @@ fn respond(status: StatusCode, body: &impl Serialize) -> Response {
     Ok(head.body(serde_json::to_vec(body)?.into())?)
 }
 
+fn ok(body: &impl Serialize) -> Response {
+    respond(StatusCode::OK, body)
+}
+
 fn fail(status: StatusCode, error: impl std::fmt::Display) -> Response {
     respond(status, &json!({ "error": error.to_string() }))
 }
 
 impl Server {
-    async fn route(&self, port: Port, request: Request<Incoming>) -> Response {
+    pub(crate) fn metrics(&self) -> RaftMetrics<Types> {
+        self.raft.metrics().borrow_watched().clone()
+    }
+
+    async fn route(self: &Arc<Self>, port: Port, request: Request<Incoming>) -> Response {
         let (head, body) = request.into_parts();
         let body = body.collect().await?.to_bytes();
-        match (port, head.method.as_str(), head.uri.path()) {
-            (Port::Peer, "POST", "/vote") => match from_slice(&body) {
-                Ok(request) => respond(StatusCode::OK, &self.raft.vote(request).await),
-                Err(error) => fail(StatusCode::BAD_REQUEST, error),
+        let call = (head.method.as_str(), head.uri.path());
+        let is_receiver = |id| id == self.id.to_string().as_str();
+        let response = match port {
+            Port::Client => self.client(call, &body).await,
+            Port::Peer if head.headers.get(RECEIVER).is_some_and(is_receiver) => {
+                self.peer(call, &body).await
+            }
+            Port::Peer => fail(StatusCode::GONE, format!("this node has the ID {}", self.id)),
+        };
+        response.or_else(|error| fail(StatusCode::BAD_REQUEST, error))
+    }
+
+    async fn peer(&self, call: (&str, &str), body: &[u8]) -> Response {
+        match call {
+            ("POST", "/vote") => ok(&self.raft.vote(from_slice(body)?).await),
+            ("POST", "/append") => ok(&self.raft.append_entries(from_slice(body)?).await),
+            ("POST", "/transfer") => ok(&self.raft.handle_transfer_leader(from_slice(body)?).await),
+            ("POST", "/snapshot") => {
+                let SnapshotRequest { vote, snapshot } = from_slice(body)?;
+                let result = self.raft.install_full_snapshot(vote, snapshot.into_raft()).await;
+                // `accepted` is for the description, which cannot compare with the request.
+                ok(&result.map(|it| json!({ "vote": it.vote, "accepted": it.vote == vote })))
+            }
+            _ => fail(StatusCode::NOT_FOUND, "no such method and path"),
+        }
+    }
+
+    async fn client(self: &Arc<Self>, call: (&str, &str), body: &[u8]) -> Response {
+        match call {
+            ("POST", "/kv") => match from_slice(body)? {
+                read @ (Command::Read { .. } | Command::List { .. }) => self.read(read).await,
+                change => self.write(change).await,
             },
-            (Port::Peer, "POST", "/append") => match from_slice(&body) {
-                Ok(request) => respond(StatusCode::OK, &self.raft.append_entries(request).await),
-                Err(error) => fail(StatusCode::BAD_REQUEST, error),
+            ("POST", "/local") => match from_slice(body)? {
+                read @ (Command::Read { .. } | Command::List { .. }) => ok(&self.machine.run(read)),
+                _ => fail(StatusCode::BAD_REQUEST, "/local only reads; send changes to /kv"),
             },
-            (Port::Client, "POST", "/kv") => match from_slice(&body) {
-                Ok(read @ (Command::Read { .. } | Command::List { .. })) => self.read(read).await,
-                Ok(change) => self.write(change).await,
-                Err(error) => fail(StatusCode::BAD_REQUEST, error),
-            },
-            (Port::Client, "GET", "/status") => self.status(),
+            ("POST", "/admin") => self.clone().administer(from_slice(body)?).await,
+            ("POST", "/id") => ok(&join::current_id(self, from_slice(body)?).await),
+            ("GET", "/digest") => ok(&json!({ "value": self.machine.digest() })),
+            ("GET", "/members") => self.members(),
+            ("GET", "/status") => self.status(),
             _ => fail(StatusCode::NOT_FOUND, "no such method and path"),
         }
     }
 
     fn status(&self) -> Response {
-        let now = self.raft.metrics().borrow_watched().clone();
-        let (leader, term, state) = (now.current_leader, now.current_term, now.state);
-        let status = json!({ "id": self.id, "leader": leader, "term": term, "state": state });
-        respond(StatusCode::OK, &status)
+        let RaftMetrics { current_leader, current_term: term, state, .. } = self.metrics();
+        let leader = current_leader.map(|id| id.node);
+        ok(&json!({ "id": self.id.node, "leader": leader, "term": term, "state": state }))
+    }
+
+    /// The last configuration in this node's log, which need not be committed.
+    fn members(&self) -> Response {
+        let members = self.metrics().membership_config;
+        let list = members.nodes().map(|(id, _)| {
+            let (peer, client) = (self.peers.get(&id.node), self.clients.get(&id.node));
+            let votes = members.voter_ids().any(|voter| voter == *id);
+            json!({ "id": id.node, "peer": peer, "client": client, "votes": votes })
+        });
+        ok(&json!({ "members": list.collect::<Vec<_>>() }))
+    }
+
+    async fn administer(self: Arc<Self>, request: Admin) -> Response {
+        if request != Admin::Compact && !self.metrics().state.is_leader() {
+            return fail(StatusCode::SERVICE_UNAVAILABLE, "this node is not the leader");
+        }
+        // In its own task, so that a client that disconnects does not leave a joint configuration.
+        let task = tokio::spawn(async move { timeout(TIMEOUT, request.run(&self)).await? });
+        match task.await.unwrap_or_else(|panic| Err(panic.into())) {
+            Ok(()) => ok(&json!({ "done": true })),
+            Err(error) => fail(StatusCode::INTERNAL_SERVER_ERROR, error),
+        }
     }
 
     async fn read(&self, command: Command) -> Response {
         // A read changes nothing, so it is safe to retry after any failure.
         match timeout(TIMEOUT, self.raft.ensure_linearizable(ReadPolicy::ReadIndex)).await {
-            Ok(Ok(_)) => respond(StatusCode::OK, &self.machine.run(command)),
+            Ok(Ok(_)) => ok(&self.machine.run(command)),
             Ok(Err(error)) => self.redirect(error.forward_to_leader().and_then(|to| to.leader_id)),
             Err(_) => self.redirect(None),
         }
@@ -108,7 +170,7 @@ impl Server {
 
     async fn write(&self, command: Command) -> Response {
         match timeout(TIMEOUT, self.raft.client_write(command)).await {
-            Ok(Ok(applied)) => respond(StatusCode::OK, &applied.data),
+            Ok(Ok(applied)) => ok(&applied.data),
             // Only this variant means that nothing was appended. `forward_to_leader()` also
             // matches `LogEntryDiscarded`, and another node can still commit such an entry.
             Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(to)))) => {
@@ -119,10 +181,10 @@ impl Server {
         }
     }
 
-    fn redirect(&self, leader: Option<u64>) -> Response {
+    fn redirect(&self, leader: Option<Id>) -> Response {
         // After a restart, the saved vote can name this node though it no longer leads.
-        let Some(address) = leader.filter(|id| *id != self.id).and_then(|id| self.clients.get(&id))
-        else {
+        let other = leader.filter(|id| id.node != self.id.node);
+        let Some(address) = other.and_then(|id| self.clients.get(&id.node)) else {
             return fail(StatusCode::SERVICE_UNAVAILABLE, "no leader is available");
         };
         let mut response = fail(StatusCode::TEMPORARY_REDIRECT, "this node is not the leader")?;

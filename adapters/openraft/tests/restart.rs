@@ -1,6 +1,7 @@
 //! A single node keeps what it has acknowledged. `tests/systems` runs clusters of this server.
 
 use raftq_common::clock::wait_for;
+use std::fs;
 use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Child, Command};
@@ -21,8 +22,8 @@ impl Server {
     }
 
     /// Repeats a request until the node leads.
-    fn post(&self, body: &str) -> String {
-        let post = || ureq::post(format!("http://{}/kv", self.1)).send(body).ok();
+    fn post(&self, path: &str, body: &str) -> String {
+        let post = || ureq::post(format!("http://{}{path}", self.1)).send(body).ok();
         let response =
             wait_for("a leader", Duration::from_secs(60), Duration::from_millis(20), post);
         response.expect("a response").body_mut().read_to_string().expect("a body")
@@ -38,7 +39,34 @@ impl Drop for Server {
 #[test]
 fn a_write_survives_a_kill() {
     let data = tempfile::tempdir().expect("a directory");
-    Server::start(data.path()).post(r#"{"do": "write", "key": "k", "value": "kept"}"#);
-    let read = Server::start(data.path()).post(r#"{"do": "read", "key": "k"}"#);
+    Server::start(data.path()).post("/kv", r#"{"do": "write", "key": "k", "value": "kept"}"#);
+    let read = Server::start(data.path()).post("/kv", r#"{"do": "read", "key": "k"}"#);
     assert!(read.contains(r#""value":"kept""#), "{read}");
+}
+
+#[test]
+fn a_node_restarts_from_its_snapshot_and_the_rest_of_its_log() {
+    let data = tempfile::tempdir().expect("a directory");
+    let server = Server::start(data.path());
+    server.post("/kv", r#"{"do": "write", "key": "a", "value": "before"}"#);
+    server.post("/admin", r#"{"do": "compact"}"#);
+    let purged =
+        || fs::read_to_string(data.path().join("log")).ok().filter(|it| !it.contains("before"));
+    wait_for("a purge", Duration::from_secs(60), Duration::from_millis(20), purged).expect("a log");
+    server.post("/kv", r#"{"do": "write", "key": "b", "value": "after"}"#);
+    drop(server);
+    let list = Server::start(data.path()).post("/kv", r#"{"do": "list", "key": ""}"#);
+    assert!(list.contains("before") && list.contains("after"), "{list}");
+}
+
+#[test]
+fn a_torn_append_is_discarded() {
+    let data = tempfile::tempdir().expect("a directory");
+    Server::start(data.path()).post("/kv", r#"{"do": "write", "key": "a", "value": "before"}"#);
+    let path = data.path().join("log");
+    let log = fs::read_to_string(&path).expect("a log");
+    fs::write(path, log + "\n{\"log_id\0\0\0\0}}\n{\"log").expect("a write");
+    Server::start(data.path()).post("/kv", r#"{"do": "write", "key": "b", "value": "after"}"#);
+    let list = Server::start(data.path()).post("/kv", r#"{"do": "list", "key": ""}"#);
+    assert!(list.contains("before") && list.contains("after"), "{list}");
 }
