@@ -19,11 +19,17 @@ node:
       ports { http = {{ node.ports.client }}, rpc = {{ node.ports.peer }}, serf = {{ node.ports.gossip }} }
       client { enabled = false }
       consul { auto_advertise = false, server_auto_join = false, client_auto_join = false }
-      autopilot { cleanup_dead_servers = false }
+      autopilot {
+        cleanup_dead_servers = false
+        # A new server gets its vote soon, also behind a slow link.
+        server_stabilization_time = "1s"
+        last_contact_threshold = "5s"
+        max_trailing_logs = 5000
+      }
       limits { http_max_conns_per_client = 0 }
       server {
         enabled = true
-        bootstrap_expect = {{ nodes | length }}
+        bootstrap_expect = {{ 0 if joined else nodes | length }}
         server_join {
           retry_join = [{% for n in nodes %}"{{ n.address }}:{{ n.ports.gossip }}",{% endfor %}]
           retry_interval = "1s"
@@ -31,7 +37,8 @@ node:
       }
   ports: { peer: 4647, gossip: 4648, client: 4646 }
   peer_ports: [gossip]
-  start_within: 60s
+  # If the gossip has not missed a replaced server, the leader adds it at its next check: once a minute.
+  start_within: 120s
   recovers_within: 30s
 
 connect:
@@ -52,6 +59,16 @@ connect:
       hint: the token needs read for agent, and all capabilities for the variables raftq-test/*
   # As in server.global.nomad.
   server_names: [server]
+
+steps:
+  # A new server joins through the gossip, and autopilot gives it a vote later.
+  - name: wait for its vote
+    run: first_start
+    if: joined
+    get: /v1/operator/raft/configuration
+    answers:
+      - when: status == 200 and node.peer in (body.Servers | selectattr("Voter") | map(attribute="Address") | list)
+        is: done
 
 status:
   get: /v1/agent/self
@@ -115,7 +132,6 @@ operations:
 extras:
   local_read: { get: '/v1/var/{{ key | replace(".", "~") }}?namespace={{ connect.namespace | percent }}&stale', answers: *value }
 
-# No `add` or `remove`: members follow the gossip, so a leader takes a removed server back, even a stopped one.
 admin:
   transfer:
     put: /v1/operator/raft/transfer-leadership?address={{ target.peer }}
@@ -129,3 +145,21 @@ variants:
       files:
         small-log.hcl: |
           server { raft_snapshot_threshold = 10, raft_snapshot_interval = "500ms", raft_trailing_logs = 10 }
+    # Only with snapshots: entry 1 differs between the servers that have started the cluster, and raftq
+    # reports a violation if a second leader sends it to a new server.
+    admin:
+      # A new server asks to join by itself.
+      add: { get: /v1/operator/raft/configuration, answers: [{ when: status == 200, is: done }, *unsure] }
+      # A leader takes back a server that is alive in the gossip, so it has to leave that first.
+      remove:
+        stop_first: true
+        command:
+          - sh
+          - -c
+          - |
+            api() { curl -q -fsS --noproxy '*' -X "$1" "http://{{ node.client }}/v1/$2"; }
+            api PUT 'agent/force-leave?node={{ target.name }}.global' || exit
+            peers=$(api GET operator/raft/configuration) || exit
+            id=$(echo "$peers" | tr '{' '\n' | grep -F '"{{ target.peer }}"' | grep -o '"ID":"[^"]*' | cut -d '"' -f 4)
+            [ -z "$id" ] || api DELETE "operator/raft/peer?id=$id"
+        answers: [{ when: exit == 0, is: done }, { is: unknown }]
