@@ -93,10 +93,11 @@ extras:
       - { when: status == 201, value: "first.body.fid[:-8]" }
       - { is: unknown }
 
-# No `small-log` or `compact`: a master has no setting and no request for snapshots.
-# No `add` or `remove`: a new node would be without its volumes, so their ids may be given out again.
+# No `small-log` or `compact`: a master has no setting and no request for snapshots, and file ids do
+# not fill its log.
 variants:
-  # Its second implementation of Raft, whose messages raftq does not read. Only this one has transfers.
+  # Its second implementation of Raft, whose messages raftq does not read. Only this one has requests
+  # for transfers and members.
   hashicorp:
     protocol: null
     node: { more_args: [-raftHashicorp] }
@@ -105,4 +106,17 @@ variants:
         grpc: master_pb.Seaweed/RaftLeadershipTransfer
         socket: "{{ node.peer }}"
         body: { target_id: "{{ target.client }}", target_address: "{{ target.peer }}" }
-        answers: [{ when: ok, is: done }]
+        answers: &done [{ when: ok, is: done }]
+      add:
+        grpc: master_pb.Seaweed/RaftAddServer
+        socket: "{{ node.peer }}"
+        body: { id: "{{ target.client }}", address: "{{ target.peer }}", voter: true }
+        answers: *done
+      # After a restart, a leader adds all of its `-peers` again. So a removed node must not run on, or it
+      # would lose its data as a voter.
+      remove:
+        stop_first: true
+        grpc: master_pb.Seaweed/RaftRemoveServer
+        socket: "{{ node.peer }}"
+        body: { id: "{{ target.client }}", force: true }
+        answers: *done
