@@ -136,6 +136,21 @@ admin:
   transfer:
     put: /v1/operator/raft/transfer-leadership?address={{ target.peer }}
     answers: [{ when: status == 200, is: done }, *unsure]
+  # A new server asks to join by itself.
+  add: { get: /v1/operator/raft/configuration, answers: [{ when: status == 200, is: done }, *unsure] }
+  # A leader takes back a server that is alive in the gossip, so it has to leave that first.
+  remove:
+    stop_first: true
+    command:
+      - sh
+      - -c
+      - |
+        api() { curl -q -fsS --noproxy '*' -X "$1" "http://{{ node.client }}/v1/$2"; }
+        api PUT 'agent/force-leave?node={{ target.name }}.global' || exit
+        peers=$(api GET operator/raft/configuration) || exit
+        id=$(echo "$peers" | tr '{' '\n' | grep -F '"{{ target.peer }}"' | grep -o '"ID":"[^"]*' | cut -d '"' -f 4)
+        [ -z "$id" ] || api DELETE "operator/raft/peer?id=$id"
+    answers: [{ when: exit == 0, is: done }, { is: unknown }]
 
 variants:
   # Snapshots are frequent enough for a short experiment to see some.
@@ -145,21 +160,3 @@ variants:
       files:
         small-log.hcl: |
           server { raft_snapshot_threshold = 10, raft_snapshot_interval = "500ms", raft_trailing_logs = 10 }
-    # Only with snapshots: entry 1 differs between the servers that have started the cluster, and raftq
-    # reports a violation if a second leader sends it to a new server.
-    admin:
-      # A new server asks to join by itself.
-      add: { get: /v1/operator/raft/configuration, answers: [{ when: status == 200, is: done }, *unsure] }
-      # A leader takes back a server that is alive in the gossip, so it has to leave that first.
-      remove:
-        stop_first: true
-        command:
-          - sh
-          - -c
-          - |
-            api() { curl -q -fsS --noproxy '*' -X "$1" "http://{{ node.client }}/v1/$2"; }
-            api PUT 'agent/force-leave?node={{ target.name }}.global' || exit
-            peers=$(api GET operator/raft/configuration) || exit
-            id=$(echo "$peers" | tr '{' '\n' | grep -F '"{{ target.peer }}"' | grep -o '"ID":"[^"]*' | cut -d '"' -f 4)
-            [ -z "$id" ] || api DELETE "operator/raft/peer?id=$id"
-        answers: [{ when: exit == 0, is: done }, { is: unknown }]

@@ -9,7 +9,7 @@ use raftq_experiment::{leader, loads};
 use raftq_harness::adapter::Adapter;
 use raftq_harness::cluster::{Cluster, Options, Topology};
 use raftq_harness::workloads;
-use raftq_hunt::snapshot_check;
+use raftq_hunt::snapshot_check::{self, Seen};
 use raftq_kernel::process::rootless;
 use raftq_results::directory::Reserved;
 use raftq_results::outcome::BAD_INPUT;
@@ -96,8 +96,6 @@ fn check(name: &str) -> Result<bool, Error> {
     }
     if !works.contains("compact") && adapter.variants().all(|it| it != "small-log") {
         missing.push("snapshots (`compact`, or a variant `small-log`)".into());
-    } else if adapter.protocol().is_none() {
-        line("warning", "snapshots were not tried: only a `protocol` shows them");
     } else if is_right && !interrupted() {
         try_snapshot(name, &directory.join("snapshot"));
     }
@@ -110,10 +108,13 @@ fn check(name: &str) -> Result<bool, Error> {
 fn try_snapshot(adapter: &str, out: &Path) {
     let advice = "let `compact` or the variant `small-log` keep fewer entries, and see whether \
                   `protocol` describes the message";
-    match snapshot_check::is_sent(adapter, out) {
-        Ok(true) => line("works", "a follower that was away is sent a snapshot"),
-        Ok(false) => {
-            line("warning", &format!("no snapshot was sent in {}; {advice}", out.display()))
+    match snapshot_check::run(adapter, out) {
+        Ok(Some(Seen::File(file))) => {
+            line("works", &format!("a node takes a snapshot ({file}), but no message showed one"));
+        }
+        Ok(Some(Seen::Message)) => line("works", "a follower that was away is sent a snapshot"),
+        Ok(None) => {
+            line("warning", &format!("no snapshot was seen in {}; {advice}", out.display()))
         }
         Err(error) => line("warning", &format!("snapshots were not tried: {error}")),
     }

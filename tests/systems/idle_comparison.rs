@@ -26,6 +26,8 @@ fn a_restarted_follower_that_needs_a_write_to_catch_up_violates_replicas() {
         "limit = index if entries or self.commit > disk.base else 0\n",
     );
     must_say(at, "run s.yaml", 1, "differs in probe/");
+    edit(&at.join("s.yaml"), "  - { until: compared }\n", "");
+    must_say(at, "run s.yaml", 2, "a comparison without a write");
     edit(&at.join("s.yaml"), "  - { load: pause }\n", "");
     must_say(at, "lint s.yaml", 4, "while the clients write");
 }

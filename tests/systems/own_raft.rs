@@ -180,7 +180,7 @@ fn the_check_of_an_adapter_says_whether_snapshots_occur() {
     crate::hunt::must_say(at, check, 0, "works      a follower that was away is sent a snapshot");
     let install = "def install(self, snapshot, keep):";
     crate::retest::edit(&at.join("server.py"), install, &format!("{install}\n        return"));
-    crate::hunt::must_say(at, check, 0, "warning    no snapshot was sent");
+    crate::hunt::must_say(at, check, 0, "warning    no snapshot was seen");
 }
 
 #[test]

@@ -19,6 +19,10 @@ const CALL: Duration = Duration::from_millis(500);
 /// How long raftq waits for the nodes to agree, unless a difference could count.
 const BRIEFLY: Duration = Duration::from_secs(2);
 
+const UNREAD: &str = "not all nodes followed one leader and answered `digest` or `local_read`; end \
+                      all faults before it";
+const MAY_DIFFER: &str = "that counts only after an equal comparison under the same leader";
+
 /// What a node has, by the name of each part.
 type Data = Vec<(String, String)>;
 
@@ -39,6 +43,8 @@ pub(super) struct IdleComparisons {
     differing: Option<(Sample, Duration)>,
     begun: usize,
     agreed: usize,
+    /// Why the first one that was not equal has shown nothing.
+    pub(super) doubt: Option<String>,
     pub(super) violation: Option<String>,
 }
 
@@ -92,6 +98,16 @@ impl IdleComparisons {
         lasted: Duration,
         limit: Duration,
     ) -> bool {
+        let doubt = match &sample {
+            None => Some(UNREAD.into()),
+            Some(it) => it.difference().map(|what| format!("{what}; {MAY_DIFFER}")),
+        };
+        let is_over = self.advance(sample, lasted, limit);
+        self.doubt = self.doubt.take().or(doubt.filter(|_| is_over));
+        is_over
+    }
+
+    fn advance(&mut self, sample: Option<Sample>, lasted: Duration, limit: Duration) -> bool {
         let earlier = self.differing.take();
         let Some(sample) = sample else {
             return lasted >= if self.agreement.is_some() { limit } else { BRIEFLY };

@@ -491,7 +491,7 @@ impl RunState<'_> {
         if has_recovered {
             findings.replicas = replicas::check(self.run, cluster, sessions, ended, is_decided)?;
         }
-        findings.replicas = replicas::with_idle(findings.replicas.take(), &idle);
+        findings.replicas = replicas::with_idle(self.run, findings.replicas.take(), &idle);
         for i in 0..cluster.size() {
             let failed = cluster.check_clocks(i).err();
             findings.unhealed.extend(failed.map(|why| format!("{}: {why}", cluster.name(i))));

@@ -116,9 +116,21 @@ pub(super) fn check(
 }
 
 /// The result, together with that of the comparisons which steps have made.
-pub(super) fn with_idle(result: Option<Checked>, idle: &IdleComparisons) -> Option<Checked> {
+pub(super) fn with_idle(
+    run: &Experiment,
+    result: Option<Checked>,
+    idle: &IdleComparisons,
+) -> Option<Checked> {
     if let Some(detail) = &idle.violation {
         return Some(Checked::new(CheckName::Replicas, (CheckVerdict::Violated, detail)));
+    }
+    let is_violated = result.as_ref().is_some_and(|it| it.verdict == CheckVerdict::Violated);
+    if let Some(why) = &idle.doubt
+        && !is_violated
+        && !run.scenario.rehearse(run.protocol()).is_ok_and(|it| it.table.steps.are_optional)
+    {
+        let detail = format!("a comparison without a write has shown nothing: {why}");
+        return Some(Checked::new(CheckName::Replicas, (CheckVerdict::Undecided, detail)));
     }
     result.map(|it| Checked { detail: it.detail + &idle.remark().unwrap_or_default(), ..it })
 }

@@ -35,6 +35,15 @@ pub(super) fn faults_of(family: &str) -> &'static [Fault] {
         .unwrap_or_default()
 }
 
+/// The family of the fault with which those of this family end.
+pub(super) fn ending_of(family: &str) -> &str {
+    match Fault::named(family) {
+        Some(Fault::FirstStart | Fault::FailedSync | Fault::TornWrite) => "power_failure",
+        Some(Fault::FailedWrite | Fault::FullDisk) => "kill",
+        _ => family,
+    }
+}
+
 /// The index of the worst family among these faults.
 fn rank(faults: &Faults) -> Option<usize> {
     FAMILIES.iter().position(|family| family.iter().any(|it| faults.contains(it)))

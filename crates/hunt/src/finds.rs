@@ -204,7 +204,7 @@ pub(super) fn name_of(symptom: &Symptom, scenario: &EditableScenario, summary: &
 pub(super) fn by_bug(all: &[ViolatingRun]) -> BTreeMap<String, Vec<&ViolatingRun>> {
     let mut families: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for found in all {
-        families.entry(found.what()).or_default().insert(&found.after);
+        families.entry(found.what()).or_default().insert(blame::ending_of(&found.after));
     }
     let is_plain = |what| families[what].contains("") || families[what].len() > 2;
     let mut bugs: BTreeMap<String, Vec<&ViolatingRun>> = BTreeMap::new();
@@ -315,6 +315,13 @@ mod tests {
             ("watch", 3),
         ];
         assert_eq!(bugs, wanted.map(|(key, count)| (key.to_owned(), count)));
+    }
+
+    #[test]
+    fn a_bug_that_always_needs_a_power_failure_keeps_its_fault() {
+        let all =
+            ["first_start", "failed_sync", "power_failure"].map(|it| found("durable", "", it));
+        assert!(by_bug(&all).contains_key("durable after power_failure"));
     }
 
     #[test]

@@ -6,7 +6,7 @@ use super::attempts::{Reachability, SNAPSHOT, Stretches};
 use super::fault::{self, Fault, Needs};
 use super::loads::{Loads, Place, Traffic};
 use super::move_choice::{Chosen, MovePicker, MoveSelection};
-use super::moves::{Move, openings};
+use super::moves::{Move, REMOVE_RUNNING, openings};
 use super::pairs::evidence::Attempt;
 use super::script::ClusterProfile;
 use super::step::{self, Effect, Nodes, Step};
@@ -77,9 +77,9 @@ pub(super) struct Space {
     own_disk: Option<FileSystem>,
     /// Whether a find after the first start is still to be tried on ext4.
     pub(super) repeats_first_start: bool,
-    /// Moves that only show a known bug again.
+    /// Moves that only show a known bug again, or that the adapter cannot make.
     pub(super) spent: BTreeSet<String>,
-    /// The same for faults.
+    /// Faults that only show a known bug again.
     pub(super) spent_faults: BTreeSet<Fault>,
     /// The sizes of the clusters that have started.
     started: BTreeSet<u64>,
@@ -280,6 +280,7 @@ impl Space {
             Needs::Calls(calls) => calls.iter().all(|call| adapter.offers(*call)),
             Needs::SecondRelease => can_upgrade,
         };
+        let impossible = REMOVE_RUNNING.into_iter().filter(|_| adapter.stops_before_removal());
         Self {
             faults: Fault::all().filter(is_possible).collect(),
             setups,
@@ -288,7 +289,7 @@ impl Space {
             is_quick: false,
             own_disk: adapter.clone().with_disk(None, &[]).disk().map(|it| it.kind),
             repeats_first_start: false,
-            spent: BTreeSet::new(),
+            spent: impossible.map(String::from).collect(),
             spent_faults: BTreeSet::new(),
             started: BTreeSet::new(),
             has_protocol: adapter.protocol().is_some_and(|it| !it.quirks.has_program),
@@ -336,7 +337,8 @@ impl Space {
         if fixed.is_empty() && choice.has_openings() {
             fixed.extend(openings::never_drawn().filter(is_open));
         }
-        let mut fixed = fixed.iter();
+        let mut fixed =
+            fixed.iter().filter(|it| picker.is_empty() || !self.spent.contains(&it.name));
         while steps.len() < STEPS {
             let has_changed = plan.faults.last().is_some_and(|it| it.contains(&Fault::Replace));
             let audit = (has_changed && choice.has_openings()).then(openings::after_members);

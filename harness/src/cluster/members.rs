@@ -61,7 +61,8 @@ impl Cluster {
         }
         // From now on, the process may end by itself.
         self.node(i).leaving = true;
-        if self.adapter.stops_before_removal() && self.node(i).runs() {
+        let is_stopped = self.adapter.stops_before_removal() && self.node(i).runs();
+        if is_stopped {
             self.stop(i)?;
         }
         let mut is_in_doubt = false;
@@ -69,6 +70,10 @@ impl Cluster {
             is_in_doubt = true;
             Ok(())
         });
+        if is_stopped && removed.is_err() {
+            // It may still be a member, and then has to do its part.
+            self.restart(i)?;
+        }
         // A call without a result may take effect later. Then the node has to be restored.
         removed.inspect_err(|_| self.node(i).leaving = is_in_doubt)?;
         self.leave(i)
@@ -205,6 +210,9 @@ impl Cluster {
         // from a single member.
         let together = if self.members().len() > all.len() + 1 { all.len().max(1) } else { 1 };
         all.chunks(together).try_for_each(|leaving| {
+            if self.adapter.stops_before_removal() {
+                return leaving.iter().try_for_each(|&i| self.replace(i).map(drop));
+            }
             leaving.iter().try_for_each(|&i| self.administer(Admin::Remove, i))?;
             has_settled()?;
             leaving.iter().try_for_each(|&i| self.leave(i).map(drop))?;

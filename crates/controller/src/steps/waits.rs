@@ -172,7 +172,11 @@ impl Controller {
         let nodes = [from, to].into_iter().filter(|name| !name.is_empty()).collect();
         let happened = Happened::rule(t, &step.name, &what).with(Some(fact));
         self.effects.push(Effect::Event(Happened { nodes, ..happened }));
-        if self.observed.is_out_of_time && (waiting.wait == Wait::Healed || took > LONG_WAIT) {
+        // A hunt's series of crashes at file points has many short waits.
+        let is_in_series = step.act.is_some() && matches!(waiting.wait, Wait::Event(_, DiskHeld));
+        if self.observed.is_out_of_time
+            && (waiting.wait == Wait::Healed || took > LONG_WAIT || is_in_series)
+        {
             self.steps.next = file.steps.all.len();
         }
         if !came && (is_expected || step.within.is_none()) {

@@ -97,6 +97,10 @@ pub(super) fn message_of(name: &str) -> Option<Kind> {
     Kind::ALL.into_iter().find(|kind| name.split(' ').any(|word| word == kind.word()))
 }
 
+/// The moves that remove a node while it runs.
+pub(super) const REMOVE_RUNNING: [&str; 2] =
+    ["remove members during a cut", "let a removed member run"];
+
 /// All moves.
 pub(super) fn all() -> Vec<Move> {
     let mut all = vec![
@@ -117,8 +121,8 @@ pub(super) fn all() -> Vec<Move> {
         Move::new(LEADS_AGAIN, 1.5, links::leader_returns).for_many(),
         Move::new("rotate the minority", 10.0, rotation::rotate).alone(),
         Move::new("expect progress", 1.0, links::expect_progress).alone(),
-        Move::new("remove members during a cut", 2.5, members::remove_during_cut).for_many(),
-        Move::new("let a removed member run", 1.0, members::let_removed_run),
+        Move::new(REMOVE_RUNNING[0], 2.5, members::remove_during_cut).for_many(),
+        Move::new(REMOVE_RUNNING[1], 1.0, members::let_removed_run),
         Move::new(REPLACE, 3.0, members::replace),
         Move::new("end some nodes", 1.0, nodes::end_some),
         Move::new("end all nodes", 2.0, nodes::end_all),

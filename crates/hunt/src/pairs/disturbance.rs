@@ -114,6 +114,9 @@ impl Disturbance {
         let evidence = match self {
             Self::Trace => {
                 script.wait_until_done();
+                if scene.situation == Situation::Restart && script.profile.nodes > 1 {
+                    script.wait_for(Packets::larger_than(0).sent_by(scene.node));
+                }
                 script.wait_for(Event::Commit);
                 // Some of a follower's work comes only every few seconds.
                 let elections = if scene.situation == Situation::Follower { 6.0 } else { 1.5 };

@@ -124,8 +124,12 @@ impl Matrix {
         );
         let with = |fault| self.points.all().filter(|it| self.has_reached(it, fault)).count();
         let seen = self.points.all().count();
+        let has_crashed =
+            |point: &FilePoint| faults().any(|it| it.is_crash() && self.has_reached(point, it));
         let points = format!(
-            "File points: {seen} seen; {} with a kill, {} with a power failure, {} with an error",
+            "File points: {seen} seen, {} with a crash; {} with a kill, {} with a power failure, \
+             {} with an error",
+            self.points.all().filter(has_crashed).count(),
             with(Disturbance::Kill),
             with(Disturbance::PowerFailure),
             with(Disturbance::FailedWrite),

@@ -10,6 +10,7 @@ use crate::pairs::evidence::Attempt;
 use crate::pairs::matrix::Matrix;
 use crate::pairs::situation::send_snapshot;
 use crate::script::Script;
+use crate::step::{Action, Nodes, Step};
 use crate::survivable::drop_checks_of_calm;
 use crate::{step, yaml};
 use fastrand::Rng;
@@ -51,12 +52,15 @@ impl Space {
     pub(crate) fn snapshot_run(&self) -> Option<Value> {
         let (planned, election_ms, response_ms, episodes) = Default::default();
         let (chosen, reach) = (&mut Chosen::new(), &Reachability::default());
-        let kinds = [Kind::Snapshot].into();
+        let kinds = self.has_protocol.then_some(Kind::Snapshot).into_iter().collect();
         let measured =
             Measured { planned, election_ms, response_ms, kinds, episodes, chosen, reach };
-        let (Plan { mut scenario, .. }, profile) = self.profile(TURNS[0], false, &measured);
+        let (Plan { mut scenario, .. }, profile) = self.profile(TURNS[0], true, &measured);
         let mut script = Script::new(&profile, 0, 0);
         script.stretch = 2;
+        if script.allows(Fault::FilePoint) {
+            script.step(Step::on(Nodes::Any, Action::TraceDisk));
+        }
         send_snapshot(&mut script);
         scenario["steps"] = step::episode(&script.finish()?).collect();
         scenario["load"] = self.loads.as_ref()?.of_pairs((0, false), &profile, None);

@@ -226,7 +226,7 @@ fn hold(reader: &mut Reader<'_>, node: &Node) -> Option<HostFault> {
 
 fn point(reader: &mut Reader<'_>, node: &Node) -> Option<String> {
     let Some(point) = FilePoint::parse(&reader.text(node)?.value) else {
-        let help = "write `before` or `after`, an operation and a path, as in `after sync wal/*`";
+        let help = "copy one from the events of `hold: each`, such as `after sync raft/log`";
         return refuse(reader, node, "this is not a file point", help);
     };
     Some(point.to_string())

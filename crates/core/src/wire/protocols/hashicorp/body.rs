@@ -93,6 +93,8 @@ impl Parts {
             return Ok(None);
         }
         let data = self.data.ok_or(Stop::Wrong)?;
+        // Each server writes the first members itself, and Consul lists them in any order.
+        let data = if (index, term, kind) == (1, 1, CONFIGURATION) { 0 } else { data };
         let mut both = [0; 16];
         both[..8].copy_from_slice(&kind.to_le_bytes());
         both[8..].copy_from_slice(&data.to_le_bytes());

@@ -320,6 +320,16 @@ fn entries_have_places_of_their_own_and_a_hash_of_type_and_data() {
 }
 
 #[test]
+fn only_the_first_configuration_may_differ_between_servers() {
+    let are_equal = |index: u64| {
+        let previous = Position { index: index - 1, term: 0 };
+        let read = |data| entries(&append(2, previous, &[entry(index, 1, 5, text(data))], 0)).1;
+        read(b"ab") == read(b"ba")
+    };
+    assert_eq!([1, 2].map(are_equal), [true, false]);
+}
+
+#[test]
 fn of_an_entry_that_is_too_large_only_its_hash_is_not_known() {
     let list = [
         entry(8, 2, 0, text(b"a")),
