@@ -114,7 +114,7 @@ fn try_snapshot(adapter: &str, out: &Path) {
         }
         Ok(Some(Seen::Message)) => line("works", "a follower that was away is sent a snapshot"),
         Ok(None) => {
-            line("warning", &format!("no snapshot was seen in {}; {advice}", out.display()))
+            line("warning", &format!("no snapshot was seen in {}; {advice}", out.display()));
         }
         Err(error) => line("warning", &format!("snapshots were not tried: {error}")),
     }

@@ -7,7 +7,7 @@ use super::fault::{self, Fault, Needs};
 use super::loads::{Loads, Place, Traffic};
 use super::move_choice::{Chosen, MovePicker, MoveSelection};
 use super::moves::{Move, REMOVE_RUNNING, openings};
-use super::pairs::evidence::Attempt;
+use super::pairs::attempt::Attempt;
 use super::script::ClusterProfile;
 use super::step::{self, Effect, Nodes, Step};
 use super::survivable::{Harm, drop_checks_of_calm};

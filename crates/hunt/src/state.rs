@@ -8,7 +8,7 @@ use super::finds::{self, Known, ViolatingRun};
 use super::loads::ELECTION_MS;
 use super::move_choice::Chosen;
 use super::moves;
-use super::pairs::evidence::Attempt;
+use super::pairs::attempt::Attempt;
 use super::pairs::matrix::Matrix;
 use super::program_files::ProgramFiles;
 use super::runs::write;

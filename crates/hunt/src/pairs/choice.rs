@@ -1,8 +1,8 @@
 //! Chooses the pairs of the next episode: those that were reached least often.
 
+use super::attempt::Attempt;
 use super::disturbance::Disturbance;
 use super::episode::{self, Aim};
-use super::evidence::Attempt;
 use super::file_points::row_of;
 use super::matrix::Matrix;
 use super::names;

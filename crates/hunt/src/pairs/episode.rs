@@ -1,7 +1,8 @@
 //! The steps of an episode in which one situation meets some faults.
 
+use super::attempt::Attempt;
 use super::disturbance::{Disturbance, outlive_error};
-use super::evidence::{Attempt, Evidence};
+use super::evidence::Evidence;
 use super::file_points::row_of;
 use super::situation::{Scene, Situation};
 use crate::fault::Fault;

@@ -1,8 +1,9 @@
 //! Which pairs of a situation and a fault a hunt has reached.
 
+use super::attempt::{Attempt, with_unplanned};
 use super::client_state;
 use super::disturbance::Disturbance;
-use super::evidence::{Attempt, Evidence, with_unplanned};
+use super::evidence::Evidence;
 use super::file_points::{FilePoints, row_of};
 use super::situation::Situation;
 use crate::moves::message_of;

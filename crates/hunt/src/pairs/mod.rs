@@ -4,13 +4,14 @@
 //! ```text
 //! situation.rs     how each situation is brought about
 //! disturbance.rs   what each fault does to a node in it
-//! episode.rs       the steps of some pairs
+//! episode.rs       the steps of some pairs;  attempt.rs  one of them in a run
 //! evidence.rs      whether a run has reached a pair;  client_state.rs  its watches and leases
 //! matrix.rs        what all runs have reached;  file_points.rs  the operations that they have seen
 //! choice.rs        which pairs come next
 //! names.rs         what `--moves` calls them
 //! ```
 
+pub(super) mod attempt;
 pub(super) mod choice;
 mod client_state;
 mod disturbance;
