@@ -6,7 +6,6 @@ use raftq_harness::cluster::Cluster;
 use raftq_results::verdicts::CheckVerdict;
 use std::time::Duration;
 
-const CALL: Duration = Duration::from_millis(500);
 const STEP: Duration = Duration::from_millis(100);
 
 /// The members that a node lists, if it does. Call all of these in the namespace of the clients.
@@ -48,8 +47,7 @@ fn compare(cluster: &Cluster, nodes: &[usize]) -> Result<String, String> {
 }
 
 fn list(cluster: &Cluster, node: usize) -> Result<String, String> {
-    let inspector = cluster.adapter().inspector(cluster.places(), node);
-    let listed = inspector.map_err(|e| e.to_string())?.members(CALL)?;
+    let listed = cluster.listed_by(node)?;
     let role = |votes| if votes { "" } else { " (no vote)" };
     let mut all: Vec<_> =
         listed.iter().map(|it| format!("{}{}", shown(&it.name), role(it.votes))).collect();

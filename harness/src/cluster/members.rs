@@ -4,8 +4,8 @@
 //! Repeating such a call is harmless, and its result is not checked. If its response is lost, it is
 //! repeated until the time limit, possibly at a new leader.
 
-use super::{Cluster, STEP};
-use crate::adapter::{Admin, Joining, Subject};
+use super::{Cluster, NodeState, STEP};
+use crate::adapter::{Admin, Joining, ListedMember, Subject};
 use crate::clock::{Deadline, pause, since, wait_for};
 use crate::error::Context as _;
 use crate::system::{Failure, Response};
@@ -28,7 +28,45 @@ const AGAIN: Duration = Duration::from_millis(50);
 /// How long a node may take to become leader after the call that transfers leadership was answered.
 const LEADS_WITHIN: Duration = Duration::from_secs(2);
 
+/// How long a new member is kept from starting while the others list different members. TCP needs
+/// nearly that long after a cut of some seconds.
+const KNOWN_WITHIN: Duration = Duration::from_secs(15);
+
+/// The same while one of the others is paused. It may stay so, and would then not respond at all.
+const PAUSE_MAX: Duration = Duration::from_secs(3);
+
+/// The time limit of a request for the members.
+const LIST_MAX: Duration = Duration::from_millis(500);
+
 impl Cluster {
+    /// The members that node `i` lists. Call it in the namespace of the clients.
+    pub fn listed_by(&self, i: usize) -> Result<Vec<ListedMember>, String> {
+        self.adapter.inspector(&self.places, i).map_err(|e| e.to_string())?.members(LIST_MAX)
+    }
+
+    /// Waits until the members know of a change, and returns whether they do. A new node may ask
+    /// any of them whether it belongs to the cluster, and rightly exit if that one says no.
+    fn wait_until_known(&self) -> Result<bool> {
+        let (deadline, for_paused) = (Deadline::after(KNOWN_WITHIN), Deadline::after(PAUSE_MAX));
+        let is_known = || {
+            let members = self.members();
+            let running = members.iter().filter(|i| self.state(**i) == NodeState::Running);
+            let lists: Vec<_> = running.filter_map(|i| self.listed_by(*i).ok()).collect();
+            let is_within = |one: &[_], other: &[_]| one.iter().all(|it| other.contains(it));
+            (for_paused.passed() || members.iter().all(|i| self.state(*i) != NodeState::Paused))
+                && lists.iter().all(|one| lists.iter().all(|other| is_within(one, other)))
+        };
+        self.net.clients().inside(|| {
+            while !is_known() {
+                if self.has_given_up() || deadline.passed() {
+                    return false;
+                }
+                pause(AGAIN);
+            }
+            true
+        })
+    }
+
     /// Whether node `i` belongs to the cluster.
     #[must_use]
     pub fn is_member(&self, i: usize) -> bool {
@@ -112,6 +150,10 @@ impl Cluster {
             return Err(error);
         }
         self.node(i).note("added to the cluster")?;
+        if self.adapter.lists_members() && !has_started.get() && !self.wait_until_known()? {
+            self.node(i)
+                .note("raftq has waited in vain for the others to list the same members")?;
+        }
         start()?;
         let since = format!("the start of {}", self.name(i));
         self.wait_until_agreed(self.adapter.start_within(), &since)?;
