@@ -114,3 +114,18 @@ load: { workload: set, clients: 1, rate: 20 }\nwarm_up: 300ms\nsettle: 100ms\nst
     fs::write(at.join("s.yaml"), scenario).expect("a scenario");
     must_say(at, "run s.yaml", 0, "exited by itself");
 }
+
+#[test]
+fn an_error_of_the_disk_excuses_an_exit_but_no_null_pointer() {
+    let directory = project();
+    let at = directory.path();
+    let scenario = "cluster: { adapter: ./adapter.yaml }
+load: { workload: set, clients: 1, rate: 20 }\nwarm_up: 300ms\nsettle: 100ms\nsteps:
+  - { name: eio, node: leader, do: { disk: { error: sync } }, until: leader_elected }";
+    fs::write(at.join("s.yaml"), scenario).expect("a scenario");
+    must_say(at, "run s.yaml", 0, "exited during `eio`, which is allowed");
+    let sync = "os.fdatasync(self.file.fileno())";
+    let careless = format!("try: {sync}\n            except OSError: self.file = None");
+    edit(&at.join("server.py"), sync, &careless);
+    must_say(at, "run s.yaml", 1, "at a null pointer, which `eio` does not excuse");
+}

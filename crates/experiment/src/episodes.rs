@@ -270,6 +270,10 @@ impl Judge for Episodes {
         let cluster = &self.cluster;
         let heal = || {
             cluster.mend(drop)?;
+            // The end of a fault may have started it again.
+            if let Some(death) = cluster.died().iter().find(|it| it.excuse.is_none()) {
+                return Err(Error::new(format!("{} has exited", death.name)));
+            }
             if cluster.has_leaving() {
                 // A cluster that has gone wrong may not get its members back.
                 self.judge_histories(stop)?;

@@ -15,11 +15,21 @@ pub struct Excuse {
     pub is_certain: bool,
 }
 
+/// The exits that a fault excuses.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Covers {
+    /// It may leave a process with bad data or without memory.
+    AnyExit,
+    /// It only makes calls return an error. No program means to use a null pointer then.
+    IntendedExits,
+}
+
 /// Until when a fault certainly acts, and until when it may.
 #[derive(Debug, Clone, Copy)]
 struct Until {
     certain: Duration,
     possible: Duration,
+    covers: Covers,
 }
 
 /// Such faults of one node, by the names of their rules.
@@ -27,8 +37,9 @@ struct Until {
 pub(super) struct Excuses(BTreeMap<String, Until>);
 
 impl Excuses {
-    pub(super) fn begin(&mut self, rule: &str) {
-        self.0.insert(rule.to_owned(), Until { certain: Duration::MAX, possible: Duration::MAX });
+    pub(super) fn begin(&mut self, rule: &str, covers: Covers) {
+        let until = Until { certain: Duration::MAX, possible: Duration::MAX, covers };
+        self.0.insert(rule.to_owned(), until);
     }
 
     /// A command without `undo` has finished. raftq cannot know whether it has left anything.
@@ -39,7 +50,7 @@ impl Excuses {
     /// Returns whether the rule was such a fault.
     pub(super) fn end(&mut self, rule: &str, now: Duration) -> bool {
         let Some(until) = self.0.get_mut(rule) else { return false };
-        *until = Until { certain: until.certain.min(now), possible: now + AFTERMATH };
+        *until = Until { certain: until.certain.min(now), possible: now + AFTERMATH, ..*until };
         true
     }
 
@@ -54,6 +65,11 @@ impl Excuses {
         let (rule, until) = possible.max_by_key(|(_, until)| until.certain)?;
         Some(Excuse { rule: rule.clone(), is_certain: now < until.certain })
     }
+
+    /// Whether a fault also excuses an exit that the program did not intend.
+    pub(super) fn cover_any_exit(&self, now: Duration) -> bool {
+        self.0.values().any(|until| now < until.possible && until.covers == Covers::AnyExit)
+    }
 }
 
 #[cfg(test)]
@@ -67,7 +83,7 @@ mod tests {
     #[test]
     fn a_fault_excuses_an_exit_only_while_it_lasts() {
         let mut excuses = Excuses::default();
-        excuses.begin("full");
+        excuses.begin("full", Covers::IntendedExits);
         assert_eq!(at(&excuses, 4_000), Some(true));
         assert!(excuses.end("full", Duration::from_secs(5)));
         assert_eq!([5_100, 6_100].map(|ms| at(&excuses, ms)), [Some(false), None]);
@@ -79,10 +95,20 @@ mod tests {
     #[test]
     fn a_command_that_is_long_over_is_no_certain_cause() {
         let mut excuses = Excuses::default();
-        excuses.begin("once");
+        excuses.begin("once", Covers::AnyExit);
         excuses.command_done("once", Duration::from_secs(1));
         assert_eq!([1_500, 4_000].map(|ms| at(&excuses, ms)), [Some(true), Some(false)]);
-        excuses.begin("full");
+        excuses.begin("full", Covers::IntendedExits);
         assert_eq!(at(&excuses, 4_000), Some(true));
+    }
+
+    #[test]
+    fn an_unintended_exit_is_excused_only_while_a_fault_may_cause_one() {
+        let mut excuses = Excuses::default();
+        excuses.begin("full", Covers::IntendedExits);
+        assert!(!excuses.cover_any_exit(Duration::ZERO));
+        excuses.begin("memory", Covers::AnyExit);
+        excuses.end("memory", Duration::from_secs(5));
+        assert_eq!([4, 7].map(|s| excuses.cover_any_exit(Duration::from_secs(s))), [true, false]);
     }
 }

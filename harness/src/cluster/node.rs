@@ -1,8 +1,9 @@
 //! One node: its processes, data, log and state.
 
 use super::exits::{Change, ChangedTo, Death, Deaths, Start};
-use super::expected_exits::Excuses;
+use super::expected_exits::{Covers, Excuse, Excuses};
 use super::machine::{Machine, NodeAction};
+use super::panics::null_pointer::NullPointer;
 use crate::adapter::{Adapter, CleanLog, Joining, Program};
 use crate::clock::now;
 use crate::error::Context;
@@ -230,7 +231,9 @@ impl Node {
             self.state = NodeState::Down;
         }
         if fault.get().properties().may_be_fatal {
-            self.excuses.begin(rule);
+            let is_error = matches!(fault, HostFault::Disk(_));
+            self.excuses
+                .begin(rule, if is_error { Covers::IntendedExits } else { Covers::AnyExit });
         }
         if let HostFault::Clock(_) = fault {
             self.clock_rule = Some(rule.clone());
@@ -290,9 +293,9 @@ impl Node {
     /// Returns the current state. An unexpected death is detected and reported here, once.
     pub(super) fn state(&mut self) -> NodeState {
         if matches!(self.state, NodeState::Running | NodeState::Paused)
-            && let Some(how) = self.machine.ended()
+            && let Some(status) = self.machine.ended()
         {
-            let excuse = self.excuses.at(now());
+            let (excuse, how) = self.excuse(status);
             let excused = if excuse.is_some() || self.leaving { EXCUSED } else { "" };
             // Errors are ignored: the events below contain this too.
             let _ = self.note(&format!("{EXITED}: {how}{excused}"));
@@ -308,6 +311,23 @@ impl Node {
             }
         }
         self.state.clone()
+    }
+
+    /// The fault that excuses an exit with this status, and how to describe the exit.
+    fn excuse(&self, status: String) -> (Option<Excuse>, String) {
+        let (excuse, covers_any) = (self.excuses.at(now()), self.excuses.cover_any_exit(now()));
+        let Some(fault) = excuse.clone().filter(|_| !covers_any) else { return (excuse, status) };
+        match NullPointer::of(&self.tail(), &status) {
+            NullPointer::None => (excuse, status),
+            NullPointer::Nearby => {
+                let how = format!("{status}, soon after it had logged a null pointer");
+                (Some(Excuse { is_certain: false, ..fault }), how)
+            }
+            NullPointer::Fatal => (
+                None,
+                format!("{status}, at a null pointer, which `{}` does not excuse", fault.rule),
+            ),
+        }
     }
 
     /// Whether the node has a process, paused or not.
@@ -339,11 +359,15 @@ impl Node {
         &self.log
     }
 
+    /// The end of its log, with any secrets.
+    fn tail(&self) -> String {
+        self.output.iter().for_each(CleanLog::flush);
+        String::from_utf8_lossy(&end_of(&self.log).unwrap_or_default()).into_owned()
+    }
+
     /// The last lines of its log, indented.
     pub(super) fn log_tail(&self) -> String {
-        self.output.iter().for_each(CleanLog::flush);
-        let text = end_of(&self.log).unwrap_or_default();
-        let text = String::from_utf8_lossy(&text);
+        let text = self.tail();
         let lines: Vec<&str> = text.lines().collect();
         let last = &lines[lines.len().saturating_sub(12)..];
         on_terminal(&self.adapter.secrets().hide(&format!("    {}", last.join("\n    "))), false)

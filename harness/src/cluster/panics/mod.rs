@@ -3,11 +3,13 @@
 //! own lines in the log show where a process began, and whether it exited by itself.
 //!
 //! ```text
-//! traces  the panics in the output of one process
-//! frames  the place of one in the source
+//! traces        the panics in the output of one process
+//! frames        the place of one in the source
+//! null_pointer  whether the one that ended a process was not intended
 //! ```
 
 mod frames;
+pub(super) mod null_pointer;
 #[cfg(test)]
 mod tests;
 mod traces;
