@@ -54,6 +54,8 @@ pub(super) enum Action {
     /// Drops packets, also those that are delayed, and resets the connections at the end.
     DropAndReset,
     Delay(u64),
+    /// To so many Mbit/s.
+    LimitRate(u8),
     /// In percent.
     Loss(u8),
     Kill,
@@ -252,7 +254,7 @@ impl From<Action> for Fault {
             Action::Hold => Self::Hold,
             Action::Reject => Self::Reject,
             Action::Late => Self::Late,
-            Action::Delay(_) => Self::Delay,
+            Action::Delay(_) | Action::LimitRate(_) => Self::Delay,
             Action::Loss(_) => Self::Loss,
             Action::Kill => Self::Kill,
             Action::Crash => Self::Crash,
@@ -290,6 +292,7 @@ impl Action {
         match self {
             Self::DropAndReset => json!({ "drop": { "heal": "reset" } }),
             Self::Delay(ms) => json!({ "delay": millis(ms) }),
+            Self::LimitRate(mbit) => json!({ "rate": format!("{mbit}mbit") }),
             Self::Loss(percent) => json!({ "loss": format!("{percent}%") }),
             Self::Remove => "remove".into(),
             Self::AddLearner => "add learner".into(),

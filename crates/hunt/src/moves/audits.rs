@@ -16,19 +16,19 @@ fn hold(script: &mut Script<'_>, packets: Packets) -> ActiveStep {
 }
 
 /// Whether the cluster's messages can show the state of a node.
-pub(super) fn is_possible(script: &Script<'_>) -> bool {
+pub(in super::super) fn is_possible(script: &Script<'_>) -> bool {
     script.profile.kinds.is_some() && script.profile.nodes > 1 && script.allows(Fault::Audit)
 }
 
 /// Keeps nodes from hearing any leader. They can still connect, and ask.
-pub(super) fn hold_leader_messages(script: &mut Script<'_>, nodes: Nodes) -> ActiveStep {
+pub(in super::super) fn hold_leader_messages(script: &mut Script<'_>, nodes: Nodes) -> ActiveStep {
     script.require(is_possible(script));
     let of_leaders = Packets::messages(&[Kind::Append, Kind::Heartbeat, Kind::Snapshot]);
     hold(script, of_leaders.sent_to(nodes))
 }
 
 /// Waits until one of these nodes asks for votes, and lets them hear again.
-pub(super) fn listen(script: &mut Script<'_>, nodes: Nodes, leader_hold: ActiveStep) {
+pub(in super::super) fn listen(script: &mut Script<'_>, nodes: Nodes, leader_hold: ActiveStep) {
     script.wait_for(vote_requests().sent_by(nodes));
     // The others respond meanwhile.
     script.pause(0.02, 0.02);

@@ -13,6 +13,7 @@ use crate::script::{ClusterProfile, Script};
 use fastrand::Rng;
 use raftq_common::file_operations::FilePoint;
 use raftq_common::host_fault::Operation;
+use std::collections::BTreeMap;
 
 /// The most file points at which one sweep aims.
 const POINTS_MAX: usize = 40;
@@ -20,8 +21,15 @@ const POINTS_MAX: usize = 40;
 /// So many misses count as much as reaching a pair once.
 const MISSES: u16 = 4;
 
-/// The share of the episodes for file points: while some had no kill, and after that.
-const POINT_SHARES: [f64; 2] = [0.6, 0.35];
+/// The most operations that fail in one episode.
+const ERRORS_MAX: usize = 6;
+
+/// The share of the episodes for crashes at file points: while some had no kill, while some had no
+/// other crash, and after that.
+const CRASH_SHARES: [f64; 3] = [0.6, 0.2, 0.05];
+
+/// The share of the remaining episodes for other faults at file points.
+const POINT_SHARE: f64 = 0.3;
 
 pub(crate) struct PairPicker<'s> {
     profile: &'s ClusterProfile,
@@ -72,13 +80,12 @@ impl<'s> PairPicker<'s> {
             admits(at.name(), fault, why_not, is_needed || is_named(Some(at), fault))
         });
         let (pairs, mut points) = (pairs.collect(), Vec::new());
-        let ways =
-            |it: FilePoint| known.ways_to(&it.file).into_iter().map(move |at| (it.clone(), at));
-        for (point, situation) in known.all().flat_map(ways) {
-            for fault in Disturbance::AT_POINTS {
+        let faults = |it: FilePoint| Disturbance::AT_POINTS.map(|fault| (it.clone(), fault));
+        for (point, fault) in known.all().flat_map(faults) {
+            for situation in known.ways_for(&point.file, fault) {
                 let is_selected = is_named(None, fault) || is_named(Some(situation), fault);
                 let row = row_of(&point, situation.name());
-                let why_not = obstacle(profile, situation, Aim::AtPoint(fault, point.clone()));
+                let why_not = obstacle(profile, situation, Aim::at(fault, point.clone()));
                 if admits(&row, fault, why_not, is_selected) {
                     points.push(AtPoint { point: point.clone(), fault, situation, row });
                 }
@@ -93,12 +100,10 @@ impl<'s> PairPicker<'s> {
         (index, first): (usize, usize),
         rng: &mut Rng,
     ) -> Option<(Episode, Vec<Attempt>)> {
-        let is_new =
-            |it: &AtPoint| it.fault == Disturbance::Kill && self.turns(&it.row, it.fault) == 0;
-        let share = POINT_SHARES[usize::from(!self.points.iter().any(is_new))];
-        let has_faults = self.pairs.iter().any(|it| it.1 != Disturbance::Trace);
-        let at_points = (rng.f64() < share || !has_faults).then(|| self.next_points(rng)).flatten();
-        let (situation, aim) = self.next_trace().or(at_points).or_else(|| self.next_faults(rng))?;
+        let (situation, aim) = self
+            .next_trace()
+            .or_else(|| self.maybe_at_points(rng))
+            .or_else(|| self.next_faults(rng))?;
         let mut script = Script::new(self.profile, first, rng.u64(..));
         // A situation that does not come gets more time.
         let (reached, missed) = self.matrix.totals(situation.name());
@@ -148,9 +153,61 @@ impl<'s> PairPicker<'s> {
         Some((at, Aim::Faults(faults.into_iter().take(size(at)).collect())))
     }
 
+    /// An episode at file points, if it is their turn.
+    fn maybe_at_points(&self, rng: &mut Rng) -> Option<(Situation, Aim)> {
+        let crashes = self.points.iter().filter(|it| it.fault.is_crash());
+        let open = crashes.filter(|it| self.turns(&it.row, it.fault) == 0);
+        let stage = open.map(|it| usize::from(it.fault != Disturbance::Kill)).min().unwrap_or(2);
+        let has_only_points = self.pairs.iter().all(|it| it.1 == Disturbance::Trace);
+        if rng.f64() < CRASH_SHARES[stage] {
+            self.next_crashes(rng).or_else(|| self.next_other(rng))
+        } else if rng.f64() < POINT_SHARE || has_only_points {
+            self.next_other(rng).or_else(|| self.next_crashes(rng))
+        } else {
+            None
+        }
+    }
+
+    /// A fault that is no crash. Each takes an episode for a point or a few, so every situation
+    /// gets every fault before any gets one at more points.
+    fn next_other(&self, rng: &mut Rng) -> Option<(Situation, Aim)> {
+        let mut all: Vec<_> = self.points.iter().filter(|it| !it.fault.is_crash()).collect();
+        rng.shuffle(&mut all);
+        let tries = |it: &AtPoint| {
+            self.turns(&it.row, it.fault) + usize::from(self.matrix.cell(&it.row, it.fault).missed)
+        };
+        let mut by_pair = BTreeMap::<_, usize>::new();
+        for it in &all {
+            *by_pair.entry((it.situation.name(), it.fault.name())).or_default() += tries(it);
+        }
+        all.sort_by_cached_key(|it| {
+            let is_error = it.fault == Disturbance::FailedWrite;
+            let at_once = if is_error && it.situation.resumes() { ERRORS_MAX } else { 1 };
+            let episodes = by_pair[&(it.situation.name(), it.fault.name())] / at_once;
+            let weight = if it.situation.rewrites() { 1 } else { 2 };
+            // The other threads need the directory that a change of a name has locked.
+            let locks = it.fault.is_procedure()
+                && !matches!(it.point.file.operation, Operation::Write | Operation::Sync);
+            // What a node does in every situation says least about this one.
+            let spread = self.matrix.points.seen_in(&it.point.file).len();
+            (tries(it), weight * episodes, weight, locks, spread)
+        });
+        let first = *all.first()?;
+        let (situation, fault) = (first.situation, first.fault);
+        if fault != Disturbance::FailedWrite || !situation.resumes() || tries(first) > 0 {
+            return Some((situation, Aim::at(fault, first.point.clone())));
+        }
+        let is_sync = |it: &AtPoint| it.point.file.operation == Operation::Sync;
+        all.retain(|it| {
+            (it.situation, it.fault, is_sync(it)) == (situation, fault, is_sync(first))
+        });
+        let open = all.into_iter().filter(|it| tries(it) == 0).take(ERRORS_MAX);
+        Some((situation, Aim::Errors(open.map(|it| it.point.clone()).collect())))
+    }
+
     /// A sweep while points have not had a crash, and otherwise a single point.
-    fn next_points(&self, rng: &mut Rng) -> Option<(Situation, Aim)> {
-        let mut all: Vec<_> = self.points.iter().collect();
+    fn next_crashes(&self, rng: &mut Rng) -> Option<(Situation, Aim)> {
+        let mut all: Vec<_> = self.points.iter().filter(|it| it.fault.is_crash()).collect();
         rng.shuffle(&mut all);
         let missed = |it: &AtPoint| self.matrix.cell(&it.row, it.fault).missed;
         let turns = |it: &AtPoint| self.turns(&it.row, it.fault);
@@ -160,7 +217,7 @@ impl<'s> PairPicker<'s> {
         });
         let first = *all.first()?;
         let (situation, fault) = (first.situation, first.fault);
-        if !fault.is_crash() || self.matrix.cell(&first.row, fault).reached > 0 {
+        if self.matrix.cell(&first.row, fault).reached > 0 {
             return Some((situation, Aim::AtPoint(fault, first.point.clone())));
         }
         all.retain(|it| it.fault == fault);
@@ -193,4 +250,64 @@ fn obstacle(profile: &ClusterProfile, situation: Situation, aim: Aim) -> Option<
         "" => "it does not apply to this cluster".into(),
         _ => format!("left out, or not offered by the adapter or the host: {missing}"),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fault::Fault;
+    use crate::survivable::Harm;
+    use raftq_common::file_operations::FileOperation;
+    use std::collections::BTreeSet;
+
+    /// The first episodes at file points without a crash, if the runs have traced these operations.
+    fn episodes(traced: &[(Situation, Operation, &str)], count: usize) -> Vec<Vec<Attempt>> {
+        let profile = ClusterProfile {
+            nodes: 3,
+            election_ms: 400,
+            is_measured: true,
+            stretches: [].into(),
+            recovery_ms: 10_000,
+            kinds: None,
+            background: Harm::None,
+            workloads: [].into(),
+            faults: Fault::all().filter(|it| *it != Fault::Defragment).collect(),
+        };
+        let mut matrix = Matrix::default();
+        for (at, operation, file) in traced {
+            matrix.points.add(&FileOperation::new(*operation, file), at.name());
+        }
+        let mut picker = PairPicker::new(&profile, &MoveSelection::default(), &mut matrix, vec![]);
+        let mut rng = Rng::with_seed(1);
+        let next = |_| {
+            let (at, aim) = picker.next_other(&mut rng).expect("there are points");
+            let attempts = episode::write(&mut Script::new(&profile, 0, 0), 0, at, aim);
+            picker.pending.extend(attempts.clone());
+            attempts
+        };
+        (0..count).map(next).collect()
+    }
+
+    #[test]
+    fn a_procedure_with_one_operation_gets_each_fault_early() {
+        let many = ["a", "b", "c", "d", "e", "f", "g", "h"];
+        let mut traced = many.map(|it| (Situation::Restart, Operation::Write, it)).to_vec();
+        traced.push((Situation::Compaction, Operation::Write, "snapshot"));
+        let all = episodes(&traced, 6).concat();
+        let own = all.iter().filter(|it| it.situation == Situation::Compaction.name());
+        let faults: BTreeSet<_> = own.map(|it| it.fault.as_str()).collect();
+        assert_eq!(faults, ["failed write", "new leader", "snapshot"].into());
+    }
+
+    #[test]
+    fn writes_and_syncs_fail_in_episodes_of_their_own() {
+        let traced = [Operation::Write, Operation::Sync]
+            .map(|operation| ["a", "b", "c"].map(|it| (Situation::Restart, operation, it)));
+        let errors = episodes(&traced.concat(), 6).into_iter();
+        let errors = errors.filter(|it| it[0].fault == "failed write");
+        let syncs = |all: Vec<Attempt>| {
+            (all.len(), all.iter().filter(|it| it.row().contains("sync")).count())
+        };
+        assert_eq!(errors.map(syncs).collect::<BTreeSet<_>>(), [(3, 0), (3, 3)].into());
+    }
 }

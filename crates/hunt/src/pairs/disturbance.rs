@@ -33,10 +33,12 @@ pub(super) enum Disturbance {
     Transfer,
     Compact,
     Defragment,
+    /// The node has fallen behind, and receives a snapshot. Only for a call that is held.
+    Snapshot,
 }
 
 impl Disturbance {
-    pub(super) const ALL: [(Self, &'static str); 21] = [
+    const ALL: [(Self, &'static str); 22] = [
         (Self::Trace, "trace"),
         (Self::Kill, "kill"),
         (Self::PowerFailure, "power failure"),
@@ -58,10 +60,11 @@ impl Disturbance {
         (Self::Transfer, "transfer"),
         (Self::Compact, "compact"),
         (Self::Defragment, "defragment"),
+        (Self::Snapshot, "snapshot"),
     ];
 
-    /// The faults at a file point, in the order in which all points get them.
-    pub(super) const AT_POINTS: [Self; 7] = [
+    /// The faults at a file point.
+    pub(super) const AT_POINTS: [Self; 8] = [
         Self::Kill,
         Self::PowerFailure,
         Self::FailedWrite,
@@ -69,10 +72,12 @@ impl Disturbance {
         Self::NewLeader,
         Self::Compact,
         Self::Defragment,
+        Self::Snapshot,
     ];
 
+    /// The faults in a situation.
     pub(super) fn all() -> impl Iterator<Item = Self> {
-        Self::ALL.into_iter().map(|(one, _)| one)
+        Self::ALL.into_iter().map(|(one, _)| one).filter(|it| *it != Self::Snapshot)
     }
 
     pub(super) const fn name(self) -> &'static str {
@@ -82,6 +87,11 @@ impl Disturbance {
     /// Whether it ends the node at once.
     pub(super) const fn is_crash(self) -> bool {
         matches!(self, Self::Kill | Self::PowerFailure | Self::TornWrite)
+    }
+
+    /// Whether it makes the node rewrite its files, which it may be doing already.
+    pub(super) const fn is_procedure(self) -> bool {
+        matches!(self, Self::Compact | Self::Defragment | Self::Snapshot)
     }
 
     /// Lets a scene begin, and adds the steps of the fault. Returns what shows that it has acted.
@@ -146,9 +156,9 @@ impl Disturbance {
             // An election is under way already.
             script.require(scene.cause.is_none());
         }
-        // A learner may refuse all requests.
-        let is_call = matches!(self, Self::Compact | Self::Defragment);
-        script.require(!is_call || scene.situation != Situation::Learner);
+        // A learner may refuse all requests, and raftq makes one call at a time.
+        let is_busy = scene.situation == Situation::Learner || scene.situation.is_call();
+        script.require(!(self.is_procedure() && is_busy));
         let step = self.step(script, scene.node, scene.messages.clone());
         let fault = script.begin(step.optional());
         let mut evidence = Evidence::Acted(script.last_name());
@@ -205,7 +215,7 @@ impl Disturbance {
             }
             Self::Stop => Action::Stop,
             Self::Pause => Action::Pause,
-            Self::Cut => Action::Cut,
+            Self::Cut | Self::Snapshot => Action::Cut,
             Self::LongCut => {
                 script.uses(Fault::Cut);
                 Action::Drop
@@ -243,6 +253,10 @@ pub(super) fn outlive_error(script: &mut Script<'_>, scene: &mut Scene, is_of_sy
     if can_elect && script.chance(0.3) {
         script.until_elected(Step::on(Nodes::Leader, Action::Cut));
     }
-    let end = if is_of_sync { Disturbance::PowerFailure } else { Disturbance::Kill };
-    end.act(script, scene);
+    after_error(is_of_sync).act(script, scene);
+}
+
+/// The fault that ends a node after an error of its disk.
+pub(super) const fn after_error(is_of_sync: bool) -> Disturbance {
+    if is_of_sync { Disturbance::PowerFailure } else { Disturbance::Kill }
 }

@@ -1,16 +1,18 @@
 //! The steps of an episode in which one situation meets some faults.
 
 use super::attempt::Attempt;
-use super::disturbance::{Disturbance, outlive_error};
+use super::disturbance::{Disturbance, after_error, outlive_error};
 use super::evidence::Evidence;
 use super::file_points::row_of;
-use super::situation::{Scene, Situation};
+use super::situation::{Scene, Situation, leave_behind, packets};
 use crate::fault::Fault;
 use crate::moves::audits;
-use crate::script::Script;
+use crate::script::{ActiveStep, Script};
 use crate::step::{Action, Event, FileAction, Nodes, Step};
+use crate::target_messages::MessageTarget;
 use raftq_common::file_operations::FilePoint;
 use raftq_common::host_fault::Operation;
+use raftq_core::wire::Kind;
 
 /// How many points a sweep may come upon, beside those that it aims at.
 const UNPLANNED_MAX: usize = 20;
@@ -20,10 +22,31 @@ const UNPLANNED_MAX: usize = 20;
 pub(super) enum Aim {
     /// One fault after the other.
     Faults(Vec<Disturbance>),
-    /// One fault at one file point.
+    /// One fault while the node is held at a file point.
     AtPoint(Disturbance, FilePoint),
+    /// One error at each of these points, while the node is restarted again and again.
+    Errors(Vec<FilePoint>),
     /// A crash at each point that the node reaches, also in its recoveries.
     Sweep { fault: Disturbance, expected: Vec<FilePoint>, except: Vec<FilePoint> },
+}
+
+impl Aim {
+    /// One fault at one file point.
+    pub(super) fn at(fault: Disturbance, point: FilePoint) -> Self {
+        match fault {
+            Disturbance::FailedWrite => Self::Errors(vec![point]),
+            _ => Self::AtPoint(fault, point),
+        }
+    }
+
+    /// Whether two procedures work on the files of the node. Only a start reads the result.
+    fn has_overlap(&self, situation: Situation) -> bool {
+        match self {
+            Self::Faults(all) => situation.rewrites() && all.iter().any(|it| it.is_procedure()),
+            Self::AtPoint(fault, _) => fault.is_procedure(),
+            Self::Errors(_) | Self::Sweep { .. } => false,
+        }
+    }
 }
 
 /// Adds the steps of the episode with this index.
@@ -44,8 +67,12 @@ pub(super) fn write(
             situation_shown_by: shown_by.0,
             fault_shown_by: shown_by.1,
         };
+    let needs_restart = aim.has_overlap(situation) || script.chance(0.2);
     let attempts = match aim {
         Aim::Faults(faults) => {
+            if faults != [Disturbance::Trace] {
+                scene.maybe_slow_down(script);
+            }
             let meet = |(i, fault): (usize, Disturbance)| {
                 if i > 0 {
                     script.end(scene.holding_back.drain(..));
@@ -59,6 +86,12 @@ pub(super) fn write(
         Aim::AtPoint(fault, point) => {
             vec![attempt(fault, Some(&point), at_point(script, &mut scene, &point, fault))]
         }
+        Aim::Errors(points) => {
+            let shown_by = fail_each(script, &mut scene, &points).into_iter();
+            let fault = Disturbance::FailedWrite;
+            let attempt = |(it, by): (_, Evidence)| attempt(fault, Some(it), (by.clone(), by));
+            points.iter().zip(shown_by).map(attempt).collect()
+        }
         Aim::Sweep { fault, expected, except } => {
             let step = sweep(script, &mut scene, fault, expected.len() + UNPLANNED_MAX, except);
             let ended = |it: &FilePoint| Evidence::EndedAt(step.clone(), it.clone());
@@ -67,7 +100,7 @@ pub(super) fn write(
     };
     let (node, is_down) = (scene.node, !scene.holding_back.is_empty());
     scene.finish(script);
-    if !is_down && script.allows(Fault::Kill) && script.chance(0.2) {
+    if !is_down && script.allows(Fault::Kill) && needs_restart {
         restart_and_compare(script, node);
     } else if !situation.is_call() {
         audits::after_any_move(script);
@@ -120,6 +153,30 @@ fn sweep(
     name
 }
 
+/// Lets each of these operations fail once. Returns what shows that for each.
+fn fail_each(script: &mut Script<'_>, scene: &mut Scene, points: &[FilePoint]) -> Vec<Evidence> {
+    script.uses(Fault::FilePoint);
+    script.require(points.iter().all(|it| !it.is_after));
+    let has_sync = points.iter().any(|it| it.file.operation == Operation::Sync);
+    let fail = |it: &FilePoint| {
+        let rule = script.begin(Step::on_file(scene.node, &it.file, FileAction::Fail));
+        (rule, Evidence::Affected(script.last_name()))
+    };
+    let (rules, shown_by): (Vec<_>, Vec<_>) = points.iter().map(fail).unzip();
+    script.pause(0.0, 0.0);
+    scene.begin(script);
+    // An error may end the procedure or the process, so the later points need another start.
+    for _ in 1..points.len() {
+        script.pause_for_work(1.0, 1.5);
+        let end = after_error(has_sync).step(script, scene.node, None).optional();
+        script.lasting(end, 0.0, 0.0);
+    }
+    script.pause_for_work(2.0, 2.0);
+    outlive_error(script, scene, has_sync);
+    script.end(rules);
+    shown_by
+}
+
 /// Returns what shows the point, and what shows the fault.
 fn at_point(
     script: &mut Script<'_>,
@@ -127,30 +184,48 @@ fn at_point(
     FilePoint { file, is_after }: &FilePoint,
     fault: Disturbance,
 ) -> (Evidence, Evidence) {
-    script.uses(Fault::FilePoint);
-    let action = match (fault, is_after) {
-        (Disturbance::FailedWrite, _) => FileAction::Fail,
-        (_, true) => FileAction::HoldAfter,
-        (_, false) => FileAction::HoldBefore,
-    };
+    let away = (fault == Disturbance::Snapshot).then(|| leave_behind(script, scene.node));
+    let action = if *is_after { FileAction::HoldAfter } else { FileAction::HoldBefore };
     let disk = script.begin(Step::on_file(scene.node, file, action));
-    let name = script.last_name();
+    let held = Evidence::Held(script.last_name(), file.clone());
     script.pause(0.0, 0.0);
     scene.begin(script);
-    let shown_by = if action == FileAction::Fail {
-        script.require(!is_after);
-        script.pause_for_work(2.0, 2.0);
-        outlive_error(script, scene, file.operation == Operation::Sync);
-        (Evidence::Affected(name.clone()), Evidence::Affected(name))
-    } else {
-        script.is_starting = true;
-        script.wait_for(Event::DiskHeld);
-        // Its other threads go on.
-        script.pause(0.02, 0.3);
-        (Evidence::Held(name, file.clone()), fault.act(script, scene))
+    script.is_starting = true;
+    script.wait_for(Event::DiskHeld);
+    // Its other threads go on.
+    script.pause_for_work(0.02, 0.3);
+    let (acted, audit) = match away {
+        Some(cut) => receive_snapshot(script, scene, cut),
+        None => (fault.act(script, scene), None),
     };
     script.end([disk]);
-    shown_by
+    if let Some(audit) = audit {
+        audits::listen(script, scene.node, audit);
+    }
+    (held, acted)
+}
+
+/// Ends the cut of a node that is behind. Returns what shows its snapshot, and at times the audit
+/// that keeps the next entries from it.
+fn receive_snapshot(
+    script: &mut Script<'_>,
+    scene: &Scene,
+    cut: ActiveStep,
+) -> (Evidence, Option<ActiveStep>) {
+    // Only a call makes a node that is cut off work on its files.
+    script.require(scene.situation.is_call());
+    script.end([cut]);
+    let response = MessageTarget::Of(Kind::SnapshotResponse).conditions(script);
+    if let Some(response) = response.filter(|_| audits::is_possible(script) && script.chance(0.7)) {
+        script.wait_for(response.granted(true).sent_by(scene.node));
+        let came = Evidence::Came(script.last_name());
+        return (came, Some(audits::hold_leader_messages(script, scene.node)));
+    }
+    script.wait_for(packets(script, Kind::Snapshot).sent_to(scene.node));
+    let came = Evidence::Came(script.last_name());
+    // A node with a later term refuses the first one.
+    script.pause_for_work(2.0, 2.0);
+    (came, None)
 }
 
 #[cfg(test)]
@@ -161,7 +236,6 @@ mod tests {
     use crate::survivable::Harm;
     use crate::{blame, step, yaml};
     use raftq_common::file_operations::FileOperation;
-    use raftq_core::wire::Kind;
     use serde_json::json;
 
     #[test]
@@ -169,11 +243,12 @@ mod tests {
         let point =
             FilePoint { file: FileOperation::new(Operation::Rename, "$a/1"), is_after: false };
         let (expected, except) = (vec![point.clone()], vec![point.clone()]);
+        let errors = Aim::Errors(vec![point.clone(); 3]);
         let sweep = Aim::Sweep { fault: Disturbance::TornWrite, expected, except };
         let aims = |at: Situation| {
             let faults = move |it| Aim::Faults(vec![it; at.faults_at_once().min(2)]);
-            let at_point = Disturbance::AT_POINTS.map(|it| Aim::AtPoint(it, point.clone()));
-            Disturbance::all().map(faults).chain(at_point).chain([sweep.clone()])
+            let at_point = Disturbance::AT_POINTS.map(|it| Aim::at(it, point.clone()));
+            Disturbance::all().map(faults).chain(at_point).chain([sweep.clone(), errors.clone()])
         };
         let mut count = 0;
         for (nodes, has_protocol) in [(1, true), (3, false), (4, true)] {

@@ -76,8 +76,11 @@ pub(crate) fn last_file_operations(facts: impl Iterator<Item = TimedFact>) -> Ve
         if let Some((_, operations)) = what.split_once(HELD) {
             lines = vec![format!("{} was held at the last of: {operations}", nodes.concat())];
             lines.extend(lost.take());
+            let ended = FilePoint::ended(&what).count();
+            let doubt = format!("it was ended at {ended} points, and any of them may be the cause");
+            lines.extend((ended > 1).then_some(doubt));
         } else if action == "power_failure" && !undo {
-            lost = Some(what);
+            lost = Some(what).filter(|it| !it.ends_with(" done"));
         }
     }
     lines
@@ -86,6 +89,7 @@ pub(crate) fn last_file_operations(facts: impl Iterator<Item = TimedFact>) -> Ve
 #[cfg(test)]
 mod tests {
     use super::*;
+    use raftq_common::file_operations::ENDED;
     use raftq_common::host_fault::Operation;
 
     fn done(what: &str, undo: bool) -> [TimedFact; 1] {
@@ -101,6 +105,16 @@ mod tests {
             ["write x, sync snap/7", "sync snap/7, sync snap/7/meta"].map(is_in),
             [true, false]
         );
+    }
+
+    #[test]
+    fn a_find_after_several_crashes_does_not_blame_only_the_last() {
+        let lines = |points| {
+            let remark = format!("{ENDED}{points}; {HELD}sync b");
+            last_file_operations(done(&remark, true).into_iter())
+        };
+        assert_eq!(lines("after sync b").len(), 1);
+        assert!(lines("after sync a, after sync b")[1].contains("at 2 points"));
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! The file operations that a system's runs have shown, and the situations that lead to each.
 
+use super::disturbance::Disturbance;
 use super::situation::Situation;
 use raftq_common::file_operations::{FileOperation, FilePoint};
 use raftq_common::host_fault::Operation;
@@ -54,11 +55,25 @@ impl FilePoints {
         self.0.iter().flat_map(|(file, _)| file.points())
     }
 
-    /// The situations in which an operation is aimed at.
+    /// The situations in which an operation was seen.
+    pub(super) fn seen_in(&self, file: &FileOperation) -> Vec<Situation> {
+        let seen = self.0.iter().find(|it| it.0 == *file).map(|it| &it.1);
+        Situation::all().filter(|at| seen.is_some_and(|it| it.contains_key(at.name()))).collect()
+    }
+
+    /// The situations in which an operation gets a fault. What matters for a second procedure is
+    /// the first one, whatever else has the same operation.
+    pub(super) fn ways_for(&self, file: &FileOperation, fault: Disturbance) -> Vec<Situation> {
+        let usual = self.ways_to(file);
+        let is_way = |at: &Situation| usual.contains(at) || (fault.is_procedure() && at.rewrites());
+        self.seen_in(file).into_iter().filter(is_way).collect()
+    }
+
+    /// The situations in which an operation gets any fault.
     ///
     /// What a follower does anyway is a single point. Any other rename is one in each procedure
     /// that has it: a recovery and a compaction may replace the same file.
-    pub(super) fn ways_to(&self, file: &FileOperation) -> Vec<Situation> {
+    fn ways_to(&self, file: &FileOperation) -> Vec<Situation> {
         let Some((_, seen)) = self.0.iter().find(|it| it.0 == *file) else { return Vec::new() };
         let mut ways: Vec<_> =
             Situation::all().filter_map(|it| Some((it, seen.get(it.name())?))).collect();

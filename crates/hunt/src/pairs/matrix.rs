@@ -128,14 +128,15 @@ impl Matrix {
         let has_crashed =
             |point: &FilePoint| faults().any(|it| it.is_crash() && self.has_reached(point, it));
         let points = format!(
-            "File points: {seen} seen, {} with a crash; {} with a kill, {} with a power failure, \
-             {} with an error",
+            "File points: {seen} seen, {} with a crash; {} with a kill, {} with a power failure; \
+             {} of their {} operations have failed",
             self.points.all().filter(has_crashed).count(),
             with(Disturbance::Kill),
             with(Disturbance::PowerFailure),
             with(Disturbance::FailedWrite),
+            self.points.all().filter(|it| !it.is_after).count(),
         );
-        [(self.runs > 0).then_some(pairs), (seen > 0).then_some(points)]
+        [(self.runs > 0 && all > 0).then_some(pairs), (seen > 0).then_some(points)]
             .into_iter()
             .flatten()
             .collect()
@@ -150,7 +151,8 @@ impl Matrix {
         };
         let situations = Situation::all().map(|it| it.name().to_owned()).collect();
         let rows_of = |point: FilePoint| {
-            let ways = self.points.ways_to(&point.file);
+            let ways = Disturbance::AT_POINTS.map(|it| self.points.ways_for(&point.file, it));
+            let ways = ways.concat();
             Situation::all().filter_map(move |at| {
                 let is_open = ways.contains(&at);
                 Some(row_of(&point, at.name())).filter(|row| is_open || self.totals(row) != (0, 0))

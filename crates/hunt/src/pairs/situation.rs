@@ -10,6 +10,10 @@ use raftq_core::wire::Kind;
 /// For how many elections a node is away before it needs a snapshot.
 const AWAY_ELECTIONS: f64 = 8.0;
 
+/// How slow a procedure is made: the time of a file operation, and the bandwidths of a link.
+const SLOW_DISK_MS: std::ops::Range<u64> = 3..15;
+const SLOW_LINK_MBITS: [u8; 2] = [2, 8];
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Situation {
     Follower,
@@ -40,6 +44,8 @@ pub(super) struct Scene {
     pub(super) holding_back: Vec<ActiveStep>,
     /// The fault that has caused it, and is still in force.
     pub(super) cause: Option<ActiveStep>,
+    /// The fault that makes it last longer.
+    slowed_by: Option<ActiveStep>,
     /// What shows it, once it has begun.
     pub(super) evidence: Option<Evidence>,
 }
@@ -115,6 +121,11 @@ impl Situation {
         matches!(self, Follower | Restart | Compaction | Defragmentation | SnapshotReceiver)
     }
 
+    /// Whether it is a procedure that replaces the files of its node.
+    pub(super) const fn rewrites(self) -> bool {
+        matches!(self, Self::Compaction | Self::Defragmentation | Self::SnapshotReceiver)
+    }
+
     /// Whether it lasts as long as a call, which may be very short.
     pub(super) const fn is_call(self) -> bool {
         matches!(self, Self::Compaction | Self::Defragmentation | Self::MemberChange)
@@ -122,9 +133,10 @@ impl Situation {
 
     /// Adds the steps that come before it.
     pub(super) fn prepare(self, script: &mut Script<'_>) -> Scene {
-        let (messages, holding_back, cause, evidence) = Default::default();
+        let (messages, holding_back, cause, slowed_by, evidence) = Default::default();
+        let (situation, node) = (self, Nodes::ONE);
         let mut scene =
-            Scene { situation: self, node: Nodes::ONE, messages, holding_back, cause, evidence };
+            Scene { situation, node, messages, holding_back, cause, slowed_by, evidence };
         let role = match self {
             Self::Restart | Self::Compaction | Self::Defragmentation | Self::Watch => Nodes::ONE,
             Self::Leader | Self::DeposedLeader | Self::MemberChange | Self::Lease => Nodes::Leader,
@@ -155,8 +167,7 @@ impl Situation {
                 script.wait_for(Event::Commit);
             }
             Self::SnapshotReceiver | Self::SnapshotSender => {
-                scene.holding_back.push(script.isolate(node));
-                compact_without(script, node);
+                scene.holding_back.push(leave_behind(script, node));
                 if self == Self::SnapshotSender {
                     scene.node = script.name(Nodes::Leader);
                 }
@@ -175,13 +186,15 @@ pub(crate) fn send_snapshot(script: &mut Script<'_>) {
     Situation::SnapshotReceiver.prepare(script).enter(script);
 }
 
-/// Lets the others drop the entries that a node misses while it is away.
-fn compact_without(script: &mut Script<'_>, away: Nodes) {
+/// Cuts a node off, and lets the others drop the entries that it misses. Returns the cut.
+pub(super) fn leave_behind(script: &mut Script<'_>, away: Nodes) -> ActiveStep {
+    let cut = script.isolate(away);
     script.name(away);
     let others = script.name(Nodes::Rest);
     if script.allows(Fault::Compact) {
         script.pause_for_work(AWAY_ELECTIONS / 4.0, AWAY_ELECTIONS / 4.0);
-        return script.compact(others);
+        script.compact(others);
+        return cut;
     }
     script.pause_for_work(AWAY_ELECTIONS, AWAY_ELECTIONS);
     // Entries behind a snapshot may be kept for followers, but only in memory.
@@ -189,6 +202,12 @@ fn compact_without(script: &mut Script<'_>, away: Nodes) {
         script.lasting(Step::on(others, Action::Kill), 0.05, 0.05);
         script.wait_for_restart();
     }
+    cut
+}
+
+/// The packets with a kind of message.
+pub(super) fn packets(script: &Script<'_>, kind: Kind) -> Packets {
+    MessageTarget::Of(kind).conditions(script).unwrap_or_default()
 }
 
 /// Brings a node back as a learner.
@@ -203,6 +222,25 @@ fn take_vote(script: &mut Script<'_>, node: Nodes) -> Evidence {
 }
 
 impl Scene {
+    /// At times slows down the disk or the links that a procedure needs. It otherwise takes
+    /// milliseconds, so that a fault meets only its first moment, or comes too late.
+    pub(super) fn maybe_slow_down(&mut self, script: &mut Script<'_>) {
+        use Situation::{CatchUp, Compaction, Defragmentation, Restart};
+        use Situation::{SnapshotReceiver, SnapshotSender};
+        let disk = Action::SlowDisk(script.rng.u64(SLOW_DISK_MS));
+        let links = Action::LimitRate(script.pick(&SLOW_LINK_MBITS));
+        let (action, share) = match self.situation {
+            Compaction | Defragmentation => (disk, 0.8),
+            Restart => (disk, 0.4),
+            CatchUp | SnapshotReceiver | SnapshotSender => (script.any_of(&[disk, links]), 0.4),
+            _ => return,
+        };
+        if script.allows(action.into()) && script.chance(share) {
+            self.slowed_by = Some(script.begin(Step::on(self.node, action).optional()));
+            script.pause(0.0, 0.0);
+        }
+    }
+
     /// Lets the situation begin, or begin again.
     pub(super) fn begin(&mut self, script: &mut Script<'_>) {
         script.end(self.holding_back.drain(..));
@@ -222,9 +260,6 @@ impl Scene {
     /// Lets it begin, and waits until it shows.
     pub(super) fn enter(&mut self, script: &mut Script<'_>) {
         self.begin(script);
-        let packets = |script: &Script<'_>, kind| {
-            MessageTarget::Of(kind).conditions(script).unwrap_or_default()
-        };
         script.is_starting |= !matches!(self.situation, Situation::Message(_));
         match self.situation {
             Situation::Follower | Situation::Leader | Situation::Watch | Situation::Lease => {
@@ -241,11 +276,14 @@ impl Scene {
             Situation::SnapshotSender => {
                 script.wait_for(packets(script, Kind::Snapshot).sent_by(self.node));
             }
+            _ if self.slowed_by.is_some() => return script.pause_for_work(0.0, 0.2),
             _ => return,
         }
         self.evidence = Some(Evidence::Came(script.last_name()));
-        // Otherwise the fault meets the very packet, and the node has not begun its work.
-        if script.chance(0.6) {
+        if self.slowed_by.is_some() {
+            script.pause_for_work(0.0, 1.0);
+        } else if script.chance(0.6) {
+            // Otherwise the fault meets the very packet, and the node has not begun its work.
             script.pause(0.0, 0.1);
         }
     }
@@ -262,7 +300,7 @@ impl Scene {
 
     /// Adds the steps that come after it.
     pub(super) fn finish(self, script: &mut Script<'_>) {
-        script.end(self.holding_back.into_iter().chain(self.cause));
+        script.end(self.slowed_by.into_iter().chain(self.holding_back).chain(self.cause));
         if self.situation == Situation::Learner {
             script.wait_until_done();
             script.step(Step::on(self.node, Action::Promote));
