@@ -223,6 +223,7 @@ impl Hunt {
             if self.fleet.is_none() {
                 jobs.measure(now(), runs.count());
             }
+            suspicions.keep_affordable(state.new_finds() > 0, self.lasts);
             if left.is_zero() {
                 suspicions.keep_decisive(&state, self.running.is_some());
             }

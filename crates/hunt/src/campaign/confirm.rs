@@ -17,7 +17,7 @@ use raftq_results::verdict_stored::Summary;
 use std::time::Duration;
 
 /// The doubt about a suspicion before it is repeated.
-pub(super) const NOT_REPEATED: &str = "the hunt ended before it was repeated alone";
+pub(super) const NOT_REPEATED: &str = "the hunt had no time to repeat it alone";
 
 /// How often the last episode is repeated, and how long the control lasts.
 const ROUNDS: u64 = 4;
@@ -27,11 +27,19 @@ const CONTROL_MS: u64 = 3_000;
 const REPEAT_MIN: Duration = Duration::from_secs(20);
 const REPEAT_MAX: Duration = Duration::from_secs(120);
 
+/// Waiting for the other runs and repeating a suspicion take about so many times as long as its run.
+const COST: u32 = 3;
+
+/// A hunt that has a find gives a suspicion at most one part in so many of its time.
+const SHARE: u32 = 3;
+
 /// A suspicion that is to be repeated.
 pub(super) struct Suspicion {
     /// Its name in the result. A run that was undecided has none.
     key: Option<String>,
     symptom: String,
+    /// How long its run has taken.
+    took: Duration,
     /// Its last episode alone, and all episodes until then.
     repeats: Vec<EditableScenario>,
 }
@@ -47,6 +55,12 @@ impl Suspicions {
     /// After its time, a hunt repeats only what its exit code depends on.
     pub(super) fn keep_decisive(&mut self, state: &State, is_running: bool) {
         self.waiting.retain(|it| it.key.is_some() && state.new_finds() == 0 && !is_running);
+    }
+
+    /// Repeating stops the hunt. So one that has a find already, and `lasts` so long, leaves out
+    /// what would take much of its time.
+    pub(super) fn keep_affordable(&mut self, has_find: bool, lasts: Duration) {
+        self.waiting.retain(|it| !has_find || it.took * COST <= lasts / SHARE);
     }
 
     /// Takes in the run that was recorded last. Repeating stops the hunt, so only the first,
@@ -77,7 +91,9 @@ impl Suspicions {
         } else {
             vec![whole]
         };
-        self.waiting.push(Suspicion { key, symptom: symptom.into(), repeats });
+        let took =
+            Duration::from_nanos(ended.result.as_ref().map_or(0, |it| it.timeline.length_ns));
+        self.waiting.push(Suspicion { key, symptom: symptom.into(), took, repeats });
         Ok(())
     }
 }
@@ -93,7 +109,7 @@ impl Hunt {
     /// Repeats a suspicion while no other run is under way. Returns why the hunt cannot go on.
     pub(super) fn confirm(
         &self,
-        Suspicion { key, symptom, repeats }: &Suspicion,
+        Suspicion { key, symptom, repeats, .. }: &Suspicion,
         ends_at: Duration,
         (space, state): (&Space, &mut State),
         runs: &mut Runs<Plan>,
@@ -173,6 +189,22 @@ fn judge(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_long_repetition_is_left_out_only_if_the_hunt_has_a_find() {
+        let repeated = |has_find| {
+            let waiting = [20, 160].map(Duration::from_secs).map(|took| Suspicion {
+                key: None,
+                symptom: String::new(),
+                took,
+                repeats: Vec::new(),
+            });
+            let mut all = Suspicions { waiting: waiting.into(), undecided: 0 };
+            all.keep_affordable(has_find, Duration::from_secs(600));
+            all.waiting.iter().map(|it| it.took.as_secs()).collect::<Vec<_>>()
+        };
+        assert_eq!([false, true].map(repeated), [vec![20, 160], vec![20]]);
+    }
 
     #[test]
     fn only_a_cluster_of_raftq_gets_faults_after_the_time_of_the_hunt() {
