@@ -22,7 +22,8 @@ need.etcd := demo-etcd
 need.test := setup-test test test-quick tests-built
 need.user := setup finds $(FINDS:%=find-%) $(SCENARIOS:%=test-%) test-upgrade test-bugs test-bugs-wire \
 	test-healthy test-busy test-all bench bench-clients bench-fleet bench-disk bench-hunt bench-bugs \
-	bench-mutants bench-etcd-mutants bench-real bench-shrink bench-fixes bench-several bench-busy
+	bench-mutants bench-etcd-mutants bench-real bench-systems bench-shrink bench-fixes \
+	bench-several bench-busy
 need.long := test-timing test-mistakes test-endings test-deaths test-steady
 need.dev := setup-dev check lint lint-scripts lint-web test-fleet page pictures
 need.labs := setup-labs setup-systems test-labs test-systems
@@ -37,7 +38,7 @@ need.stock := test-stock
 goals = $(filter $1,$(MAKECMDGOALS))
 NEEDED := $(foreach group,$(GROUPS),$(if $(call goals,$(need.$(group))),$(group))) \
 	$(if $(call goals,finds test-busy bench-hunt bench-real),$(FINDS:%=find-%),$(call goals,find-%)) \
-	$(if $(call goals,test-systems test-steady test-healthy test-all),$(DOWNLOADED:%=get-%))
+	$(if $(call goals,test-systems test-steady test-healthy test-all bench-systems),$(DOWNLOADED:%=get-%))
 WITH_SETUP := $(sort $(foreach group,$(GROUPS),$(need.$(group))))
 
 .PHONY: help help-all needed uninstall $(WITH_SETUP)
@@ -112,6 +113,7 @@ help-all: help
 	@echo 'make bench-mutants    which mutants of hashicorp/raft it finds (the same variables)'
 	@echo 'make bench-etcd-mutants  the same for mutants of etcd'
 	@echo 'make bench-real       hunts for ten bugs of unmodified releases (LIMIT=seconds BUGS=names)'
+	@echo 'make bench-systems    ten minutes in each shipped system: file points, finds (LIMIT=seconds ADAPTERS=names)'
 	@echo 'make bench-shrink     how well raftq shrink reduces five of them (BUGS=names)'
 	@echo 'make bench-fixes      ten of them from the hunt to the proof of their fix (SEED=n BUGS=names)'
 	@echo 'make bench-several    the finds of hunts with three of them at once (BUGS=names)'
@@ -294,6 +296,11 @@ bench-real: build-raftq
 	@finds/get.sh $(FINDS)
 	@tools/run.sh root bench/real_bugs.py --raftq $(TARGET)/release/raftq \
 		--out $(TARGET)/real-bugs/$$(date +%Y%m%dT%H%M%S) --for $(or $(LIMIT),600) $(BUGS)
+
+bench-systems: build
+	@tools/run.sh user $(TARGET)/release/raftq get $(DOWNLOADED)
+	@tools/run.sh root bench/hunt_systems.py --raftq $(TARGET)/release/raftq \
+		--out $(TARGET)/hunt-systems/$$(date +%Y%m%dT%H%M%S) --for $(or $(LIMIT),600) $(ADAPTERS)
 
 bench-shrink: build-raftq
 	@tools/run.sh root bench/shrink_bugs.py --raftq $(TARGET)/release/raftq \

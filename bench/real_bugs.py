@@ -1,54 +1,46 @@
 #!/usr/bin/env python3
 """Hunts for the bugs of real-bugs.tsv in unmodified releases, from the adapter alone.
 
-Each release gets one hunt. It goes on after a find, since a release has more bugs than one. A
-violation with the checks and the words of a bug is a candidate: its report decides.
+A violation with the checks and the words of a bug is a candidate: its report decides. Each release
+gets one hunt, which goes on until all its bugs have a candidate.
 """
 
-import argparse
 import json
 import re
-import subprocess
-import sys
+from functools import partial
 from pathlib import Path
 
 from hunt_bugs import read_table
+from hunt_systems import State, hunt, options, state
 
 BUGS = read_table(Path(__file__).resolve().parent / "real-bugs.tsv")
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__, allow_abbrev=False)
-    add = parser.add_argument
-    add("bugs", nargs="*", default=list(BUGS), metavar="BUG", help="[default: all]")
-    add("--raftq", default="raftq", metavar="PATH", help="the binary [default: raftq]")
-    add("--for", dest="limit", type=int, default=600, metavar="SECONDS", help="[default: 600]")
-    add("--out", type=Path, required=True, metavar="DIR", help="a new directory")
+    parser = options(__doc__)
+    parser.add_argument("bugs", nargs="*", default=list(BUGS), metavar="BUG", help="[default: all]")
     args = parser.parse_intermixed_args()
     if unknown := set(args.bugs) - set(BUGS):
         parser.error(f"not in real-bugs.tsv: {', '.join(sorted(unknown))}")
-    if args.out.exists():
-        parser.error(f"{args.out} exists")
-    args.out.mkdir(parents=True)
     print("| bug | candidates |\n| --- | --- |", flush=True)
     for name in args.bugs:
-        bug = BUGS[name]
-        out = args.out / bug["adapter"].replace(":", "-")
-        if not out.exists():
-            hunt([args.raftq, "hunt", bug["adapter"], f"--for={args.limit}s", "--seed=1"], out)
-        print(f"| {name} | {', '.join(candidates(bug, out)) or 'none'} |", flush=True)
+        adapter = BUGS[name]["adapter"]
+        own = [it for it in args.bugs if BUGS[it]["adapter"] == adapter]
+        out = hunt(adapter, args, partial(has_all, own))
+        found = [f"{out / run} after {at:.0f} s" for run, at in candidates(name, state(out))]
+        print(f"| {name} | {', '.join(found) or 'none'} |", flush=True)
 
 
-def hunt(command: list[str], out: Path) -> None:
-    with Path(f"{out}.log").open("wb") as log:
-        if subprocess.call([*command, f"--out={out}"], stdout=log, stderr=log) not in (0, 1, 2):
-            sys.exit(f"a hunt has failed; see {log.name}")
+def has_all(names: list[str], saved: State) -> bool:
+    return all(candidates(name, saved) for name in names)
 
 
-def candidates(bug: dict[str, str], out: Path) -> list[str]:
+def candidates(name: str, saved: State) -> list[tuple[str, float]]:
+    """The name of each run, and how long the hunt had lasted."""
+    bug = BUGS[name]
     return [
-        f"{out / found['name']} after {found['seconds']:.0f} s"
-        for found in json.loads((out / "hunt.json").read_text())["found"]
+        (found["name"], found["seconds"])
+        for found in saved["found"]
         if re.search(bug["checks"], found["checks"]) and bug["says"] in json.dumps(found)
     ]
 

@@ -19,6 +19,8 @@ var (
 	Flag atomic.Bool
 	// Leads asks a majority whether this node leads; see server.edit.
 	Leads = func() bool { return true }
+	// Database is locked while the file of the database is replaced; see server.edit.
+	Database sync.Mutex
 
 	trace *os.File
 	data  string
