@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Hunts in each shipped system, and prints its runs, the file points that it reached, and its finds.
+"""Hunts in each shipped system, and prints its runs, its file points and its finds.
 
 A hunt that is in the directory already is only read.
 """
