@@ -4,6 +4,7 @@ use super::exits::{Change, ChangedTo, Death, Deaths, Start};
 use super::expected_exits::{Covers, Excuse, Excuses};
 use super::machine::{Machine, NodeAction};
 use super::panics::null_pointer::NullPointer;
+use super::panics::{EXCUSED, EXITED, NOTE};
 use crate::adapter::{Adapter, CleanLog, Joining, Program};
 use crate::clock::now;
 use crate::error::Context;
@@ -17,13 +18,6 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
-
-/// Begins the lines that raftq writes into a node's log.
-pub(super) const NOTE: &str = "--- raftq:";
-
-/// Begins the note about an exit, and ends it if a correct node may exit then.
-pub(super) const EXITED: &str = "exited by itself";
-pub(super) const EXCUSED: &str = ", which a fault may excuse";
 
 /// The state of a node.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,6 +1,6 @@
 //! Explains why a cluster has not come up: a node has exited, or no leader was found.
 
-use super::node::NOTE;
+use super::panics::NOTE;
 use super::{Cluster, NodeState};
 use crate::Error;
 use crate::adapter::{LeaderSource, NOT_DONE};

@@ -27,7 +27,7 @@ const CONTROL_MS: u64 = 3_000;
 const REPEAT_MIN: Duration = Duration::from_secs(20);
 const REPEAT_MAX: Duration = Duration::from_secs(120);
 
-/// Waiting for the other runs and repeating a suspicion take about so many times as long as its run.
+/// Waiting for the other runs and repeating a suspicion take so many times as long as its run.
 const COST: u32 = 3;
 
 /// A hunt that has a find gives a suspicion at most one part in so many of its time.

@@ -15,7 +15,6 @@ mod tests;
 mod traces;
 
 use super::Cluster;
-use super::node::{EXCUSED, EXITED, NOTE};
 use crate::text::on_terminal;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -24,6 +23,13 @@ use std::fs::File;
 use std::io::{BufRead as _, BufReader, Read as _};
 use std::path::Path;
 use traces::{Kind, Trace};
+
+/// Begins the lines that raftq writes into a node's log.
+pub(super) const NOTE: &str = "--- raftq:";
+
+/// Begins the note about an exit, and ends it if a correct node may exit then.
+pub(super) const EXITED: &str = "exited by itself";
+pub(super) const EXCUSED: &str = ", which a fault may excuse";
 
 /// Limits: the bytes that are searched at a time, the number of such parts, and what is shown.
 const PART: u64 = 16 << 20;
