@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Hunts for the bugs of real-bugs.tsv in unmodified releases, from the adapter alone.
 
-A violation with the checks and the words of a bug is a candidate: its report decides. Each release
-gets one hunt, which goes on until all its bugs have a candidate.
+A violation that matches both regular expressions of a bug is a candidate: its report decides. Each
+release gets one hunt, which goes on until all its bugs have a candidate.
 """
 
 import json
@@ -41,7 +41,7 @@ def candidates(name: str, saved: State) -> list[tuple[str, float]]:
     return [
         (found["name"], found["seconds"])
         for found in saved["found"]
-        if re.search(bug["checks"], found["checks"]) and bug["says"] in json.dumps(found)
+        if re.search(bug["checks"], found["checks"]) and re.search(bug["says"], json.dumps(found))
     ]
 
 

@@ -52,6 +52,7 @@ pub(super) enum Fault {
     FullDisk,
     FilePoint,
     LargeValues,
+    Bandwidth,
 }
 
 /// What a fault needs.
@@ -123,6 +124,7 @@ impl Fault {
             Self::FilePoint => Some(Self::HangingDisk),
             Self::FailedWrite | Self::FullDisk => Some(Self::FailedSync),
             Self::LongCut => Some(Self::Cut),
+            Self::Bandwidth => Some(Self::Delay),
             _ => None,
         }
     }

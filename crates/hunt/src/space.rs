@@ -89,6 +89,7 @@ pub(super) struct Space {
 pub(super) struct Measured<'k> {
     /// The number of runs with moves that were planned before.
     pub(super) planned: u64,
+    pub(super) has_find: bool,
     pub(super) election_ms: Option<u64>,
     pub(super) response_ms: Option<u64>,
     pub(super) kinds: BTreeSet<Kind>,
@@ -243,8 +244,9 @@ impl Space {
         }
         let is_possible = |fault: &Fault| match fault {
             _ if fault.ends_process() && stays_down.is_some() => false,
-            // A cluster may expel a member that is away for long, and its space is limited.
-            Fault::LongCut | Fault::LargeValues => false,
+            // A cluster may expel a member that is away for long, its space is limited, and its
+            // own clients may need more than a slow link carries.
+            Fault::LongCut | Fault::LargeValues | Fault::Bandwidth => false,
             Fault::Pause | Fault::Clock | Fault::Cpu => allows_faults,
             _ if fault.ends_process() => allows_faults && running.can_restart(),
             _ => fault.needs() == Needs::Nothing,
@@ -476,8 +478,16 @@ mod tests {
         let run = |planned| {
             let (election_ms, response_ms, kinds) = Default::default();
             let (chosen, reach) = (&mut Chosen::new(), &Reachability::default());
-            let mut measured =
-                Measured { planned, election_ms, response_ms, kinds, episodes: 20, chosen, reach };
+            let mut measured = Measured {
+                planned,
+                has_find: false,
+                election_ms,
+                response_ms,
+                kinds,
+                episodes: 20,
+                chosen,
+                reach,
+            };
             space
                 .plan(&mut measured, &MoveSelection::default(), &mut rng)
                 .expect("a plan")
@@ -495,8 +505,16 @@ mod tests {
     fn nth(space: &Space, planned: u64, only: &[&str], reach: &Reachability) -> Option<Plan> {
         let (election_ms, response_ms, kinds) = Default::default();
         let chosen = &mut Chosen::new();
-        let mut measured =
-            Measured { planned, election_ms, response_ms, kinds, episodes: 3, chosen, reach };
+        let mut measured = Measured {
+            planned,
+            has_find: false,
+            election_ms,
+            response_ms,
+            kinds,
+            episodes: 3,
+            chosen,
+            reach,
+        };
         let only = only.iter().map(ToString::to_string).collect();
         let choice = MoveSelection { only, is_random: false };
         space.plan(&mut measured, &choice, &mut Rng::with_seed(1)).expect("it is valid")

@@ -181,6 +181,7 @@ impl State {
         });
         let measured = Measured {
             planned: (self.count() + self.planned.len() as u64).saturating_sub(self.matrix.runs),
+            has_find: self.new_finds() > 0,
             election_ms,
             response_ms: self.response_ms,
             kinds: Kind::ALL.into_iter().filter(|kind| self.kinds.contains(kind.word())).collect(),

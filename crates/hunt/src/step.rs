@@ -254,7 +254,8 @@ impl From<Action> for Fault {
             Action::Hold => Self::Hold,
             Action::Reject => Self::Reject,
             Action::Late => Self::Late,
-            Action::Delay(_) | Action::LimitRate(_) => Self::Delay,
+            Action::Delay(_) => Self::Delay,
+            Action::LimitRate(_) => Self::Bandwidth,
             Action::Loss(_) => Self::Loss,
             Action::Kill => Self::Kill,
             Action::Crash => Self::Crash,
@@ -284,8 +285,9 @@ impl From<Action> for Fault {
 
 impl Action {
     fn is_on_packets(self) -> bool {
-        use Fault::{Cut, Delay, Hold, Late, LongCut, Loss, Reject, Reset};
-        matches!(self.into(), Cut | Hold | Reject | Late | Delay | Loss | Reset | LongCut)
+        use Fault::{Bandwidth, Cut, Delay, Hold, Late, LongCut, Loss, Reject, Reset};
+        let fault = self.into();
+        matches!(fault, Cut | Hold | Reject | Late | Delay | Bandwidth | Loss | Reset | LongCut)
     }
 
     fn json(self) -> Value {

@@ -4,7 +4,7 @@ use super::attempt::Attempt;
 use super::disturbance::{Disturbance, after_error, outlive_error};
 use super::evidence::Evidence;
 use super::file_points::row_of;
-use super::situation::{Scene, Situation, leave_behind, packets};
+use super::situation::{Scene, Situation, isolate_past_compaction, packets};
 use crate::fault::Fault;
 use crate::moves::audits;
 use crate::script::{ActiveStep, Script};
@@ -184,7 +184,8 @@ fn at_point(
     FilePoint { file, is_after }: &FilePoint,
     fault: Disturbance,
 ) -> (Evidence, Evidence) {
-    let away = (fault == Disturbance::Snapshot).then(|| leave_behind(script, scene.node));
+    let away =
+        (fault == Disturbance::Snapshot).then(|| isolate_past_compaction(script, scene.node));
     let action = if *is_after { FileAction::HoldAfter } else { FileAction::HoldBefore };
     let disk = script.begin(Step::on_file(scene.node, file, action));
     let held = Evidence::Held(script.last_name(), file.clone());

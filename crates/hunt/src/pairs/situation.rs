@@ -167,7 +167,7 @@ impl Situation {
                 script.wait_for(Event::Commit);
             }
             Self::SnapshotReceiver | Self::SnapshotSender => {
-                scene.holding_back.push(leave_behind(script, node));
+                scene.holding_back.push(isolate_past_compaction(script, node));
                 if self == Self::SnapshotSender {
                     scene.node = script.name(Nodes::Leader);
                 }
@@ -187,7 +187,7 @@ pub(crate) fn send_snapshot(script: &mut Script<'_>) {
 }
 
 /// Cuts a node off, and lets the others drop the entries that it misses. Returns the cut.
-pub(super) fn leave_behind(script: &mut Script<'_>, away: Nodes) -> ActiveStep {
+pub(super) fn isolate_past_compaction(script: &mut Script<'_>, away: Nodes) -> ActiveStep {
     let cut = script.isolate(away);
     script.name(away);
     let others = script.name(Nodes::Rest);

@@ -35,7 +35,8 @@ impl Space {
         choice: &MoveSelection,
         rng: &mut Rng,
     ) -> Result<Option<Plan>, Error> {
-        let before = if choice.has_openings() { LAST_RUN } else { 0 };
+        // The openings are the quickest way to a first find. After that they take their turns.
+        let before = if choice.has_openings() && !measured.has_find { LAST_RUN } else { 0 };
         let is_due = matrix.runs < measured.planned.saturating_sub(before) * PER_OTHER_RUN;
         if !is_due && let Some(plan) = self.plan(&mut measured, choice, rng)? {
             return Ok(Some(plan));
@@ -50,11 +51,19 @@ impl Space {
 
     /// A run that only brings about a snapshot.
     pub(crate) fn snapshot_run(&self) -> Option<Value> {
-        let (planned, election_ms, response_ms, episodes) = Default::default();
+        let (planned, has_find, election_ms, response_ms, episodes) = Default::default();
         let (chosen, reach) = (&mut Chosen::new(), &Reachability::default());
         let kinds = self.has_protocol.then_some(Kind::Snapshot).into_iter().collect();
-        let measured =
-            Measured { planned, election_ms, response_ms, kinds, episodes, chosen, reach };
+        let measured = Measured {
+            planned,
+            has_find,
+            election_ms,
+            response_ms,
+            kinds,
+            episodes,
+            chosen,
+            reach,
+        };
         let (Plan { mut scenario, .. }, profile) = self.profile(TURNS[0], true, &measured);
         let mut script = Script::new(&profile, 0, 0);
         script.stretch = 2;
@@ -112,13 +121,24 @@ mod tests {
 
     /// So many runs, none of which has ended.
     fn runs(only: &[&str], faults: BTreeSet<Fault>, count: usize) -> Vec<Plan> {
+        runs_after((1_000, false), only, faults, count)
+    }
+
+    /// The same after so many runs with moves, with or without a find.
+    fn runs_after(
+        (planned, has_find): (u64, bool),
+        only: &[&str],
+        faults: BTreeSet<Fault>,
+        count: usize,
+    ) -> Vec<Plan> {
         let space = Space { faults, ..Space::of_adapter("embedded", &[]).expect("a space") };
         let only = only.iter().map(ToString::to_string).collect();
         let (choice, mut rng) = (MoveSelection { only, is_random: false }, Rng::with_seed(1));
         let (mut matrix, mut all) = (Matrix::default(), Vec::<Plan>::new());
         for _ in 0..count {
             let measured = Measured {
-                planned: 1_000,
+                planned,
+                has_find,
                 election_ms: Some(400),
                 response_ms: None,
                 kinds: Kind::ALL.into(),
@@ -138,6 +158,27 @@ mod tests {
         let all = runs(&["at a restart"], Fault::all().collect(), 5);
         let names: Vec<_> = all.iter().flat_map(|it| it.moves.concat()).collect();
         assert_eq!((names.len(), BTreeSet::from_iter(&names).len()), (20, 20), "{names:?}");
+    }
+
+    #[test]
+    fn pairs_wait_for_the_openings_only_until_there_is_a_find() {
+        for has_find in [false, true] {
+            let run = &runs_after((3, has_find), &[], Fault::all().collect(), 1)[0];
+            assert_eq!(!run.pairs.is_empty(), has_find);
+        }
+    }
+
+    #[test]
+    fn procedures_are_slowed_down_only_with_the_faults_that_are_allowed() {
+        let slows_with = |left_out: Fault| {
+            let faults = Fault::all().filter(|it| *it != left_out).collect();
+            let all = runs(&["at a node that catches up"], faults, 20);
+            let steps = all.iter().flat_map(|it| it.scenario["steps"].as_array().expect("steps"));
+            let has = |key| steps.clone().any(|it| it["do"].pointer(key).is_some());
+            (has("/rate"), has("/disk/slow"))
+        };
+        assert_eq!(slows_with(Fault::Bandwidth), (false, true));
+        assert_eq!(slows_with(Fault::SlowDisk), (true, false));
     }
 
     #[test]
