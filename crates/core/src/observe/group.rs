@@ -352,7 +352,7 @@ impl GroupState {
         }
         let is_lost = self.may_be_lost(voter, &vote.seen, keep.seen, context.lives);
         let fits = is_lost || self.may_be_lost(voter, keep.seen, &vote.seen, context.lives);
-        if fits && context.quirks.has_async_storage {
+        if fits && (context.quirks.has_async_storage || context.quirks.stores_own_vote_late) {
             if is_lost {
                 self.votes.insert((voter, term), Vote { candidate, seen: keep.arc() });
             }

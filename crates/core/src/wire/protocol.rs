@@ -105,6 +105,9 @@ pub struct Quirks {
     /// A node may ask for votes, and respond to heartbeats, before it has stored its term.
     #[serde(skip_serializing_if = "is_zero")]
     pub has_async_storage: bool,
+    /// A candidate may ask for votes before it has stored its own, which it counts only after that.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub stores_own_vote_late: bool,
     /// The sizes of quorums, if they are not majorities.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub quorums: Option<Quorums>,
@@ -144,6 +147,7 @@ impl Quirks {
         has_witnesses: false,
         has_follower_snapshots: false,
         has_async_storage: false,
+        stores_own_vote_late: false,
         quorums: None,
         unchecked: Invariants::NONE,
     };

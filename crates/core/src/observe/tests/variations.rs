@@ -2,7 +2,7 @@
 
 use super::super::{Invariant, InvariantState, Observer};
 use super::{watch, watch_with};
-use crate::wire::{Quirks, described};
+use crate::wire::{Quirks, described, protocols};
 
 const DESCRIPTION: &str = "framing: json-lines
 kind: { field: type, values: { voted: vote_answer, add: append_entries } }
@@ -86,6 +86,21 @@ fn a_candidate_may_lose_a_term_that_it_has_only_asked_for() {
     }
     let twice = observe(&asked("start n2; n2>n1 granted 3; n2>n3 granted 3"), key);
     assert_eq!(violated(&twice), [Invariant::OneVote]);
+}
+
+#[test]
+fn a_candidate_of_hashicorp_may_lose_its_own_vote_until_it_has_used_it() {
+    for (rest, alarms) in [
+        ("start n2; n2>n1 granted 3", &[][..]),
+        ("n2>n1 granted 3", &[Invariant::OneVote]),
+        ("n3>n2 granted 3; n2>n3 beat 3; start n2; n2>n1 granted 3", &[Invariant::OneVote]),
+        ("start n2; n2>n1 granted 3; start n2; n2>n3 granted 3", &[Invariant::OneVote]),
+        ("start n2; n2>n1 refused 2", &[Invariant::TermsHold]),
+    ] {
+        let script = format!("{ELECTED}; n2>n3 vote 3 last 2/2; {rest}; read").replace("; ", "\n");
+        let observer = watch_with(&script, protocols::hashicorp::PROTOCOL.quirks);
+        assert_eq!(violated(&observer), alarms, "{rest}");
+    }
 }
 
 #[test]

@@ -43,6 +43,7 @@ pub const PROTOCOL: Protocol = Protocol {
     quirks: Quirks {
         response_may_have_term_0: true,
         timeout_now_has_no_term: true,
+        stores_own_vote_late: true,
         shows_member_changes: true,
         configurations: Some(TakesEffect::Appended),
         ..Quirks::NONE
