@@ -31,6 +31,20 @@ fn a_full_disk_has_no_space_until_the_fault_ends() {
 }
 
 #[test]
+fn a_full_disk_does_not_lose_changes_of_mapped_memory() {
+    for kind in [FileSystem::Own, FileSystem::Ext4, FileSystem::Xfs] {
+        let mut host = Host::new(Some(DiskPlan { kind, layer: true, sync_after_start: false }));
+        host.node.ask("append('m', b''), os.truncate('m', 200_000)");
+        host.node.ask("(m := mmap.mmap(os.open('m', 2), 0)).write(b'x' * 200_000)");
+        host.begin("{ disk: full }");
+        host.node.ask("m.close()");
+        assert_eq!(host.node.ask("append('log', b'x' * 10_000_000)"), "ENOSPC", "{kind:?}");
+        host.restart(None);
+        assert_eq!(host.node.ask("read('m').count(b'x')"), 200_000, "{kind:?}");
+    }
+}
+
+#[test]
 fn a_hanging_disk_holds_writes_but_not_a_kill() {
     let mut host = Host::with_layer();
     for is_killed in [false, true] {

@@ -3,17 +3,19 @@
 //! The data waits in the page cache of the file system below, also if the node wrote it with
 //! `O_DIRECT` or asked for `sync_file_range`: only a sync is passed on.
 
+use super::PAGE;
 use super::files::identity;
 use super::names::{Entry, Names};
 use super::syncfs::Marker;
 use super::torn::Writes;
 use super::unsynced::Unsynced;
 use crate::lock;
-use rustix::fs::{RenameFlags, syncfs};
+use rustix::fs::{FallocateFlags, RenameFlags, fallocate, syncfs};
+use rustix::io::Errno;
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::FileExt;
-use std::sync::{Mutex, MutexGuard};
+use std::sync::{Mutex, MutexGuard, Weak};
 
 pub(super) struct Cache {
     root: File,
@@ -22,6 +24,8 @@ pub(super) struct Cache {
     names: Option<Mutex<Names>>,
     pub(super) writes: Mutex<Writes>,
     pub(super) unsynced: Mutex<Unsynced>,
+    /// The file that has all free space, while the disk is full.
+    pub(super) filler: Mutex<Weak<File>>,
 }
 
 impl Cache {
@@ -32,6 +36,7 @@ impl Cache {
             names: names.map(Mutex::new),
             writes: Mutex::default(),
             unsynced: Mutex::default(),
+            filler: Mutex::default(),
         }
     }
 
@@ -48,6 +53,22 @@ impl Cache {
     /// For a `syncfs` that FUSE has passed on.
     pub(super) fn skip_marker(&self) -> io::Result<()> {
         lock(&self.marker).skip()
+    }
+
+    /// Gives changed pages of mapped memory their space on a full disk. A file system reserves it
+    /// at the change, or sends SIGBUS then. FUSE hides that moment, and an error now would lose
+    /// data unnoticed.
+    pub(super) fn make_room(&self, file: &File, at: u64, len: usize) -> io::Result<()> {
+        let Some(filler) = lock(&self.filler).upgrade() else { return Ok(()) };
+        loop {
+            let taken = filler.metadata()?.len();
+            match fallocate(file, FallocateFlags::KEEP_SIZE, at, len as u64) {
+                Err(Errno::NOSPC) if taken > 0 => {
+                    filler.set_len(taken.saturating_sub(len.max(PAGE) as u64))?;
+                }
+                result => return Ok(result?),
+            }
+        }
     }
 
     /// `may_fail` is whether the next sync may.

@@ -81,7 +81,7 @@ pub(crate) struct Disk {
     /// Whether the node has synced no directory since the disk was formatted.
     is_new: bool,
     /// A file without a name that takes all free space.
-    filler: Option<File>,
+    filler: Option<Arc<File>>,
     is_full: bool,
 }
 
@@ -215,7 +215,10 @@ impl Disk {
                     Err(e) => return Err(e).context(|| "filling the disk".into()),
                 }
             }
-            self.filler = Some(filler);
+            let filler = self.filler.insert(Arc::new(filler));
+            if let Some(layer) = &self.layer {
+                *lock(&layer.cache.filler) = Arc::downgrade(filler);
+            }
         }
         Ok(())
     }

@@ -55,6 +55,9 @@ impl Backend {
         fate.is_write_back = is_write_back;
         let write = move |below: &Self, passed: io::Result<()>| {
             let file = passed.and(below.inodes.file(inode))?;
+            if is_write_back {
+                below.cache.make_room(&file, at, bytes.len())?;
+            }
             below.cache.write(&file, at, bytes, below.faults.may_sync_fail())
         };
         self.pass(fate, write, done);
