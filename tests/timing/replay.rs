@@ -25,6 +25,7 @@ rules:
     at: 0s..300ms
     for: 100ms..200ms
     every: 300ms..500ms
+    optional: true  # No packet may come while a restarted leader is being replaced.
   - { name: slow, from: slow_one, do: { delay: { by: 3ms, jitter: 2ms } }, for: 1s..2s }
   - name: two of them
     in: storm
