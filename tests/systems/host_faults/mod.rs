@@ -1,5 +1,7 @@
 //! Faults of hosts in experiments, and on a cluster that raftq did not start.
 
+mod jvm;
+
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use raftq_common::clock::wait_for;
