@@ -67,6 +67,7 @@ impl Mapper {
     /// The header, the parts and the body of a frame. `None` if the body is not of its format.
     fn context<'a>(&self, frame: &Frame<'a>) -> Option<Context<'a>> {
         let Description { format, parts, .. } = self.description;
+        let parts = parts.of(frame.is_response);
         let mut context = Context::new(&frame.bytes[..frame.header]);
         let value = |bytes, is_cut| {
             if is_cut { Some(Value::Cut(*format, bytes)) } else { format.body(bytes) }

@@ -10,6 +10,20 @@ use crate::wire::fit::{Excerpt, Note};
 use crate::wire::message::{Entry, Group, Kind, Member, Message, Position};
 use crate::wire::protocols::raftpb::ENTRIES_MAX;
 use std::sync::Arc;
+use xxhash_rust::xxh3::xxh3_64;
+
+/// The parts of the dialler's frames, and those of the other end if they differ.
+#[derive(Debug, Default)]
+pub(super) struct Parts {
+    pub(super) requests: Vec<Part>,
+    pub(super) responses: Option<Vec<Part>>,
+}
+
+impl Parts {
+    pub(super) fn of(&self, is_response: bool) -> &[Part] {
+        self.responses.as_ref().filter(|_| is_response).unwrap_or(&self.requests)
+    }
+}
 
 /// A part of a frame after its header.
 #[derive(Debug)]
@@ -139,9 +153,34 @@ pub(super) struct Entries {
     /// With the shape of an entry.
     pub(super) ignore: Option<(Ignored, Shape)>,
     pub(super) trailer: Option<Expression>,
+    pub(super) data: Option<Data>,
+}
+
+/// The content of all entries in one field of the message, one after the other.
+#[derive(Debug)]
+pub(super) struct Data {
+    pub(super) bytes: Field<Path>,
+    /// How many of the bytes belong to an entry.
+    pub(super) length: Expression,
+}
+
+const WRONG_LENGTHS: &str = "the `length` of the entries does not add up to the size of `data`";
+
+/// How far the entries of a message have been read.
+struct Cursor<'a> {
+    /// The index before the first entry.
+    before: Option<i64>,
+    /// What the entries so far have left of [`Data`].
+    data: &'a [u8],
 }
 
 impl Entries {
+    /// Whether two copies of an entry can be compared.
+    pub(super) const fn can_be_compared(&self) -> bool {
+        let has_content = !self.hash.is_empty() || self.ignore.is_some() || self.data.is_some();
+        has_content && self.term.is_some()
+    }
+
     /// Whether the term of an entry is one of its fields.
     fn has_fields(&self) -> bool {
         let is_field = |path: &Path| {
@@ -215,7 +254,11 @@ impl<'a> Reading<'_, 'a> {
             message.granted = Some(granted.how.holds(self.context).ok_or(granted.absent())?);
         }
         if let Some(entries) = &mapping.entries {
-            self.all_entries(entries, message, before)?;
+            let mut cursor = Cursor { before, data: self.data(entries)? };
+            self.all_entries(entries, message, &mut cursor)?;
+            if !cursor.data.is_empty() && !self.is_cut {
+                return Err((WRONG_LENGTHS, entries.each.affects));
+            }
         }
         Ok(())
     }
@@ -279,11 +322,35 @@ impl<'a> Reading<'_, 'a> {
         *self.trailer = self.trailer.saturating_add(size.unwrap_or(0));
     }
 
+    /// The content of all entries, as far as it was kept.
+    fn data(&self, entries: &'static Entries) -> Read<&'a [u8]> {
+        let Some(Data { bytes, .. }) = &entries.data else { return Ok(&[]) };
+        match bytes.how.get(self.context) {
+            Value::Nested(_, all) | Value::Cut(_, all) | Value::Text(all) => Ok(all),
+            Value::Absent | Value::Default | Value::Null => Ok(&[]),
+            Value::Bool(_) | Value::Number(_) | Value::Negative(_) => Err(bytes.mistyped()),
+        }
+    }
+
+    /// Takes the content of the current entry. `None` if it was not kept.
+    fn take_data(&self, entries: &Entries, rest: &mut &'a [u8]) -> Read<Option<&'a [u8]>> {
+        let Some(Data { length, .. }) = &entries.data else { return Ok(Some(&[])) };
+        let all = std::mem::take(rest);
+        match length.size(self.context).and_then(|size| all.split_at_checked(size)) {
+            Some((own, behind)) => {
+                *rest = behind;
+                Ok(Some(own))
+            }
+            None if self.is_cut => Ok(None),
+            None => Err((WRONG_LENGTHS, entries.each.affects)),
+        }
+    }
+
     fn all_entries(
         &mut self,
         entries: &'static Entries,
         message: &mut Message,
-        mut before: Option<i64>,
+        cursor: &mut Cursor<'a>,
     ) -> Read<()> {
         let missing = entries.each.mistyped();
         let Some(size) = &entries.size else {
@@ -292,7 +359,7 @@ impl<'a> Reading<'_, 'a> {
                 let is_absent = entries.each.how.get(self.context) == Value::Absent;
                 return if is_absent { Ok(()) } else { Err(missing) };
             };
-            return items.try_for_each(|item| self.entry(entries, item, message, &mut before));
+            return items.try_for_each(|item| self.entry(entries, item, message, cursor));
         };
         let (Value::Nested(_, mut rest) | Value::Cut(_, mut rest) | Value::Text(mut rest)) =
             entries.each.how.get(self.context)
@@ -308,7 +375,7 @@ impl<'a> Reading<'_, 'a> {
                 message.entries += 1;
                 return if self.is_cut { Ok(()) } else { Err(missing) };
             };
-            self.entry(entries, Value::Nested(Format::Fixed, entry), message, &mut before)?;
+            self.entry(entries, Value::Nested(Format::Fixed, entry), message, cursor)?;
             rest = behind;
         }
         Ok(())
@@ -319,11 +386,12 @@ impl<'a> Reading<'_, 'a> {
         entries: &'static Entries,
         entry: Value<'a>,
         message: &mut Message,
-        before: &mut Option<i64>,
+        Cursor { before, data }: &mut Cursor<'a>,
     ) -> Read<()> {
         message.entries = message.entries.saturating_add(1);
         self.context.set(Root::Entry, entry);
         self.add_trailer(entries.trailer.as_ref());
+        let Some(data) = self.take_data(entries, data)? else { return Ok(()) };
         let is_listed = message.kind == Kind::Append && self.entries.len() < ENTRIES_MAX;
         if !is_listed || matches!(entry, Value::Cut(..)) {
             return Ok(());
@@ -351,8 +419,14 @@ impl<'a> Reading<'_, 'a> {
         if let Some((ignored, shape)) = &entries.ignore {
             hash ^= self.schema.rest(entry, ignored, *shape, index);
         }
+        let content = if data.is_empty() {
+            entry
+        } else {
+            hash ^= xxh3_64(data);
+            Value::Text(data)
+        };
         let listed = Entry { at: Position { index, term }, hash };
-        (self.on_entry)(&message.group, listed, entry);
+        (self.on_entry)(&message.group, listed, content);
         self.entries.push(listed);
         Ok(())
     }

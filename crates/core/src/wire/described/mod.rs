@@ -33,7 +33,7 @@ pub use content::may_be_one_entry;
 use frames::program::{ByProgram, Program};
 use frames::{Framing, Interpreter};
 use mapper::Mapper;
-use mapping::{Call, Part};
+use mapping::{Call, Parts};
 pub use parse::{Mistake, inline_proto_files, locate_decoder, parsable_proto, plain_values};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -56,7 +56,7 @@ struct Description {
     name: String,
     framing: Framing,
     format: Format,
-    parts: Vec<Part>,
+    parts: Parts,
     /// Without `calls` there is one, which has every name.
     calls: Vec<Call>,
     /// Whether a flag in a vote request makes it a pre-vote.

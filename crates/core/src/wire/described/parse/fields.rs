@@ -2,7 +2,7 @@
 
 use super::{At, Outer, Parser, Types, claims};
 use crate::wire::described::content::{Ignored, Shape};
-use crate::wire::described::mapping::{Entries, Field, Mapping};
+use crate::wire::described::mapping::{Data, Entries, Field, Mapping};
 use crate::wire::described::path::{OfRequest, Root, Source};
 use crate::wire::described::step::Step;
 use crate::wire::message::Kind;
@@ -29,8 +29,8 @@ pub(super) const KEYS: [&str; 16] = [
     "last_index",
 ];
 
-const ENTRY_KEYS: [&str; 8] =
-    ["each", "size", "count", "term", "index", "hash", "ignore", "trailer"];
+const ENTRY_KEYS: [&str; 9] =
+    ["each", "size", "count", "term", "index", "hash", "ignore", "trailer", "data"];
 
 /// The maps that have the fields of a kind, each with the root of its paths. The first that has a
 /// key counts.
@@ -112,10 +112,7 @@ impl<'v> Parser<'v> {
         found.has_anonymous_leader |= needs_term && mapping.from.is_none();
         found.has_granted_vote |=
             kind == Kind::VoteResponse && mapping.granted.is_some() && mapping.term.is_some();
-        found.has_hash |= mapping
-            .entries
-            .as_ref()
-            .is_some_and(|it| (!it.hash.is_empty() || it.ignore.is_some()) && it.term.is_some());
+        found.has_hash |= mapping.entries.as_ref().is_some_and(Entries::can_be_compared);
         found.has_commit |= kind.is_leaders() && mapping.commit.is_some();
         found.has_timeout_now_term |= kind == Kind::TimeoutNow && mapping.term.is_some();
         mapping
@@ -222,7 +219,17 @@ impl<'v> Parser<'v> {
         };
         let hash = hashed.iter().filter_map(with_shape).collect();
         let each = layers.field(how, "entries", &each);
-        Some(Entries { each, size, count, term, index, hash, ignore, trailer })
+        let data = at.get("data").and_then(|it| self.data(&it, root, &inner));
+        Some(Entries { each, size, count, term, index, hash, ignore, trailer, data })
+    }
+
+    fn data(&mut self, at: &At<'v>, root: Root, layers: &Layers<'v>) -> Option<Data> {
+        self.keys(at, &[&["field", "length"]])?;
+        let field = self.required(at, "field", "data")?;
+        let length = self.required(at, "length", "data_len")?;
+        let (path, _) = self.path(&field, root, &layers.types)?;
+        let (length, _) = self.expression(&length, Root::Entry, &layers.types)?;
+        Some(Data { bytes: layers.field(path, "entries.data", &field), length })
     }
 
     fn ignored(&mut self, at: &At<'v>, types: &Types) -> (Ignored, Shape) {

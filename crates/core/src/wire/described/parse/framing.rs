@@ -2,7 +2,7 @@
 
 use super::{At, Parser, Types};
 use crate::wire::described::frames::{Framing, Layout, Layouts, Preamble};
-use crate::wire::described::mapping::{Part, PartSize};
+use crate::wire::described::mapping::{Part, PartSize, Parts};
 use crate::wire::described::path::{Expression, PARTS_MAX, Root, Source};
 use crate::wire::described::step::Step;
 use crate::wire::described::value::Format;
@@ -66,10 +66,10 @@ impl<'v> Parser<'v> {
             .or_else(|| self.wrong(at, "write a program and its arguments: [python3, ./decode.py]"))
     }
 
-    pub(super) fn framing(&mut self) -> Option<(Framing, Vec<Part>)> {
+    pub(super) fn framing(&mut self) -> Option<(Framing, Parts)> {
         let top = self.top.clone();
         if let Some(decoder) = top.get("decoder") {
-            return Some((self.program(&decoder)?, Vec::new()));
+            return Some((self.program(&decoder)?, Parts::default()));
         }
         let at = self.required(&top, "framing", "json-lines")?;
         let word = if at.value.is_object() { None } else { Some(self.word(&at, &WORDS)?) };
@@ -86,11 +86,13 @@ impl<'v> Parser<'v> {
             Some((framing, _)) => framing(),
             None => {
                 let requests = self.layout(&at, &["responses", "parts"]);
-                let responses = at.get("responses").and_then(|it| self.layout(&it, &[]));
+                let responses = at.get("responses").and_then(|it| self.layout(&it, &["parts"]));
                 Framing::Length(Box::new(Layouts { requests: requests?, responses }))
             }
         };
-        Some((framing, at.get("parts").map(|parts| self.parts(&parts)).unwrap_or_default()))
+        let requests = at.get("parts").map(|it| self.parts(&it)).unwrap_or_default();
+        let responses = at.get("responses").and_then(|it| Some(self.parts(&it.get("parts")?)));
+        Some((framing, Parts { requests, responses }))
     }
 
     fn layout(&mut self, at: &At<'v>, more: &[&str]) -> Option<Layout> {
@@ -142,6 +144,7 @@ impl<'v> Parser<'v> {
 
     fn parts(&mut self, at: &At<'v>) -> Vec<Part> {
         let mut parts: Vec<Part> = Vec::new();
+        let of_requests = self.parts.len();
         for item in at.items() {
             let entries = item.entries();
             let ([(name, size)], true) = (&entries[..], parts.len() < PARTS_MAX) else {
@@ -160,11 +163,22 @@ impl<'v> Parser<'v> {
                 Some("rest") => Some(PartSize::Rest),
                 _ => self.size(size, Root::Header, &Types::default()).map(PartSize::Given),
             };
-            let root = if *name == "body" { Root::Body } else { Root::Part(self.parts.len()) };
-            self.parts.push((*name).to_owned());
+            let shared = self.parts[..of_requests].iter().position(|own| own == name);
+            let place = shared.unwrap_or(self.parts.len());
+            if place == PARTS_MAX {
+                self.wrong::<()>(
+                    at,
+                    "requests and responses have up to four names of parts in all",
+                );
+                break;
+            }
+            if shared.is_none() {
+                self.parts.push((*name).to_owned());
+            }
+            let root = if *name == "body" { Root::Body } else { Root::Part(place) };
             parts.extend(size.map(|size| Part { root, size }));
         }
-        if !self.parts.iter().any(|name| name == "body") {
+        if at.items().iter().all(|item| item.get("body").is_none()) {
             self.wrong::<()>(at, "one of the parts has to be `body`");
         }
         parts

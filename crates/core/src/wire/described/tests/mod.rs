@@ -2,11 +2,13 @@
 //!
 //! ```text
 //! calls.rs   calls that fail, and streams
+//! data.rs    content that is apart from its entries
 //! fit.rs     paths, values and calls that are not found
 //! values.rs  the types of values, and the identities of nodes
 //! ```
 
 mod calls;
+mod data;
 mod fit;
 mod values;
 
