@@ -348,7 +348,10 @@ impl Reader {
         {
             return None;
         }
-        let flow = self.open(segment, way, ends);
+        let mut flow = self.open(segment, way, ends);
+        if let Some(syn) = acknowledged_syn(segment) {
+            flow.take(way.other(), &syn, &mut self.known, &mut |_, _, _| ());
+        }
         if let Some(index) = known.or_else(|| self.longest_silent()) {
             let former = std::mem::replace(&mut self.flows[index], flow);
             if known.is_none() && former.ended.is_none() {
@@ -386,7 +389,8 @@ impl Reader {
         };
         self.next_id += 1;
         self.known.first_seen.get_or_insert(segment.at);
-        let connection = Connection { ends, dialler, whole: dials || is_udp };
+        let whole = dials || is_udp || acknowledged_syn(segment).is_some();
+        let connection = Connection { ends, dialler, whole };
         Flow {
             id: self.next_id,
             is_udp,
@@ -425,4 +429,11 @@ impl Reader {
 fn arrival<'a>(segment: &Segment<'a>) -> Arrival<'a> {
     let Segment { at, seq, flags, payload, whole, .. } = *segment;
     Arrival { at, seq, flags, payload, whole }
+}
+
+/// The SYN that a SYN-ACK responds to. raftq misses it if it goes to a node that has just returned,
+/// and whose address is not known yet.
+fn acknowledged_syn(segment: &Segment<'_>) -> Option<Arrival<'static>> {
+    let seq = segment.ack.filter(|_| segment.flags & SYN != 0)?.wrapping_sub(1);
+    Some(Arrival { at: segment.at, seq, flags: SYN, payload: &[], whole: true })
 }

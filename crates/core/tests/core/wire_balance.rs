@@ -136,6 +136,19 @@ fn a_restart_of_the_acceptor_during_the_handshake_loses_nothing() {
 }
 
 #[test]
+fn a_connection_is_read_whole_if_its_syn_is_missed_or_seen_late() {
+    // Consul selects Raft with a byte that is valid only at the start.
+    let writes = [vec![1], b"\x03\x81\xafProtocolVersion\x03".to_vec()].map(|it| (true, it));
+    let consul = made_up("", protocols::hashicorp::PROTOCOL, &writes);
+    for mut capture in Framing::ALL.map(|it| talk(it.1)).into_iter().chain([consul]) {
+        capture.segments.swap(0, 1);
+        assert_eq!(causes(&capture), NONE);
+        capture.segments.remove(1);
+        assert_eq!(causes(&capture), NONE);
+    }
+}
+
+#[test]
 fn a_reset_that_both_ends_ignore_hides_nothing() {
     let mut capture = talk(Framing::Length);
     let reset = bare(&capture.segments[6], capture.segments[6].seq, RST);
