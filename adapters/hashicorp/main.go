@@ -22,7 +22,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-	raftboltdb "github.com/hashicorp/raft-boltdb"
 )
 
 // node is one member of the cluster, or one that may become a member.
@@ -70,7 +69,7 @@ func main() {
 	}
 
 	must(os.MkdirAll(*data, 0o755))
-	disk, err := raftboltdb.NewBoltStore(filepath.Join(*data, "raft.db"))
+	disk, err := newBoltStore(filepath.Join(*data, "raft.db"))
 	must(err)
 	snapshots, err := raft.NewFileSnapshotStore(*data, 2, os.Stderr)
 	must(err)

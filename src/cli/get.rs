@@ -10,7 +10,7 @@ use std::process::ExitCode;
 ///
 /// It comes from Debian, PyPI, conda-forge or a release archive, by apt-get, pip, micromamba or
 /// curl, and goes into your cache directory (~/.cache/raftq), where `raftq run` finds it, also with
-/// sudo. Nothing is installed.
+/// sudo. Nothing is installed. Some systems, such as etcd:v3.7, are built there with Go or Maven.
 #[derive(Clone, Debug, clap::Args)]
 pub(super) struct GetArgs {
     /// The adapter, with variants as in etcd:3.5

@@ -1,5 +1,7 @@
 //! `raftq get` downloads systems from Debian and from PyPI, and says what before it does.
 
+mod built;
+
 use std::fs;
 use std::path::Path;
 use std::process::Command;

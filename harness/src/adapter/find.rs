@@ -25,6 +25,9 @@ const ADAPTER_MAX: u64 = 4 << 20;
 /// The most programs of one adapter that are checked when it is loaded.
 const PROGRAMS_MAX: usize = 64;
 
+/// An adapter that is compiled in has these words and its name in place of a path.
+const COMPILED_IN: &str = "the shipped adapter ";
+
 /// The adapters that come with raftq, by name. Used if their directory is not found. These files
 /// are links to the project's, or copies, since a package contains only its own directory.
 const SHIPPED: &[(&str, &str)] = &[
@@ -60,10 +63,28 @@ pub(super) fn text(what: &str) -> Result<(String, PathBuf, Vec<&str>)> {
     }
     match SHIPPED.iter().find(|(shipped, _)| *shipped == name) {
         Some((_, text)) => {
-            Ok(((*text).to_owned(), format!("the shipped adapter {name}").into(), variants))
+            Ok(((*text).to_owned(), format!("{COMPILED_IN}{name}").into(), variants))
         }
         None => Err(unknown(name)),
     }
+}
+
+/// Where the sources of an adapter are.
+pub(super) enum Origin<'t> {
+    /// With the name of the adapter.
+    CompiledIn(&'t str),
+    /// With the users whose files may be used, if the adapter was found by searching.
+    Directory(&'t Path, Option<Trust>),
+}
+
+/// Where the sources are that the adapter `what` names, which [`text`] has found at `file`.
+pub(super) fn sources<'t>(what: &'t str, file: &'t Path) -> Origin<'t> {
+    let name = split(what).0;
+    if file.ends_with(format!("{COMPILED_IN}{name}")) {
+        return Origin::CompiledIn(name);
+    }
+    let searched = directories().into_iter().find(|it| it.path.join(file_of(name)) == file);
+    Origin::Directory(file.parent().unwrap_or(file), searched.and_then(|it| it.trust))
 }
 
 fn file_of(adapter: &str) -> PathBuf {

@@ -1,14 +1,20 @@
-//! Downloads the binary of an adapter into the user's cache, where raftq finds it.
+//! Downloads or builds the binary of an adapter into the user's cache, where raftq finds it.
 //!
 //! Nothing is installed: an installed server would start, on the ports that nodes use.
 
-use super::package::{Package, make};
+use super::cache::make;
+use super::find::Origin;
+use super::package::Package;
 use super::trust::Trust;
-use super::{Adapter, find};
+use super::{Adapter, build, find};
 use crate::error::Context as _;
 use crate::{Error, Result};
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
+
+const STALE: &str = "it was built from other sources than the adapter has now";
 
 impl Adapter {
     /// Whether [`Adapter::get`] can download the binary.
@@ -16,8 +22,38 @@ impl Adapter {
         !self.inner.file.node.packages.is_empty()
     }
 
-    /// Downloads the binary of the nodes, unless it is there. `report` gets each package before
-    /// its download. Returns the binary's path.
+    fn packages(&self) -> impl Iterator<Item = Package<'_>> {
+        self.inner.file.node.packages.iter().filter_map(|url| Package::parse(url))
+    }
+
+    fn sources(&self) -> Origin<'_> {
+        find::sources(self.name(), &self.inner.source.origin)
+    }
+
+    /// Whether raftq has built this binary, but not from the present sources.
+    fn is_stale(&self, binary: &Path) -> Result<bool> {
+        let Some(built) = build::digest_of(binary) else { return Ok(false) };
+        let mut digests = Vec::new();
+        for package in self.packages() {
+            digests.extend(package.project(&self.sources())?.map(|it| it.digest()));
+        }
+        Ok(!digests.is_empty() && !digests.contains(&built))
+    }
+
+    /// Refuses a stale build at its first start. A later edit must not keep a node from restarting.
+    pub(super) fn check_build(&self, binary: &Path) -> Result<()> {
+        static STARTED: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
+        let mut started = STARTED.lock().unwrap_or_else(PoisonError::into_inner);
+        // The agents of a fleet get the adapter without its sources.
+        if !started.contains(binary) && self.is_stale(binary).unwrap_or(false) {
+            return Err(Error::new(format!("{}: {STALE}", binary.display())));
+        }
+        started.insert(binary.to_owned());
+        Ok(())
+    }
+
+    /// Downloads or builds the binary of the nodes, unless it is there. `report` gets each package
+    /// before its download. Returns the binary's path.
     pub fn get(&self, report: impl Fn(&str)) -> Result<PathBuf> {
         let (name, node) = (self.name(), &self.inner.file.node);
         if let Some(image) = self.inner.image()? {
@@ -30,7 +66,8 @@ impl Adapter {
         };
         let mut failed = Vec::new();
         if let Some(found) = found {
-            let Some(why) = too_old(&found) else { return Ok(found) };
+            let stale = self.is_stale(&found)?.then(|| STALE.to_owned());
+            let Some(why) = stale.or_else(|| too_old(&found)) else { return Ok(found) };
             failed.push(format!("{}: {why}", found.display()));
             // A download would not be used, or there is none.
             if !self.is_packaged() || found.iter().any(|part| part == ".tools") {
@@ -54,9 +91,11 @@ impl Adapter {
             ))
         })?;
         let half = PartialDirectory(cache.join(format!("{directory}.half")));
-        for package in node.packages.iter().filter_map(|url| Package::parse(url)) {
-            report(&format!("{name}: downloading {} into {}", package.shown(), cache.display()));
-            let unpacked = half.begin().and_then(|()| package.unpack(&half.0, program));
+        for package in self.packages() {
+            let verb = if package.is_built() { "building" } else { "downloading" };
+            report(&format!("{name}: {verb} {} into {}", package.shown(), cache.display()));
+            let unpacked =
+                half.begin().and_then(|()| package.unpack(&self.sources(), &half.0, program));
             let new = half.0.join("root").join(program);
             match unpacked {
                 Ok(()) if new.is_file() => {
@@ -82,7 +121,9 @@ impl Adapter {
     pub(super) fn advice(&self) -> String {
         let name = self.name();
         let plain = name.split(':').next().unwrap_or(name);
-        if self.is_packaged() {
+        if self.packages().any(Package::is_built) {
+            format!("`raftq get {name}` builds it")
+        } else if self.is_packaged() {
             format!("`raftq get {name}` downloads it")
         } else if find::shipped().any(|shipped| shipped == plain) {
             "`make setup build` in the source directory of raftq builds it".to_owned()
@@ -119,6 +160,28 @@ mod tests {
     use super::*;
     use std::collections::BTreeMap;
 
+    #[test]
+    fn the_sources_in_the_binary_are_those_of_the_project() {
+        let mut compared = 0;
+        for name in find::shipped() {
+            let plain = Adapter::load(name).expect("a shipped adapter");
+            let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../adapters").join(name);
+            let variants = plain.variants().map(|variant| format!("{name}:{variant}"));
+            for what in variants.chain([name.to_owned()]) {
+                let adapter = Adapter::load(&what).expect("a shipped variant");
+                for package in adapter.packages().filter(|it| it.is_built()) {
+                    let [inside, own] =
+                        [Origin::CompiledIn(name), Origin::Directory(&directory, None)].map(
+                            |origin| package.project(&origin).expect(&what).map(|it| it.digest()),
+                        );
+                    assert_eq!(inside, own, "list the sources of {what} in build/sources.rs");
+                    compared += 1;
+                }
+            }
+        }
+        assert!(compared >= 3, "{compared}");
+    }
+
     /// A variant that changes the binary, and keeps the packages of the plain adapter, would get
     /// another release than it names.
     #[test]
@@ -134,8 +197,9 @@ mod tests {
                     let place = tool(&node.program.0).expect("checked").to_owned();
                     let known = places.entry(node.packages.clone()).or_insert(place.clone());
                     assert_eq!(*known, place, "{what}");
-                    let is_pinned =
-                        |url: &String| url.contains(":deb/") || url.contains("checksum=");
+                    // No project is built without `go.sum` or `jars.sha256`.
+                    let pins = [":deb/", "checksum=", "sources="];
+                    let is_pinned = |url: &String| pins.iter().any(|pin| url.contains(pin));
                     assert!(node.packages.iter().all(is_pinned), "{what}");
                 }
             }

@@ -44,7 +44,9 @@ impl Adapter {
             image.command(&program, !node.args.is_empty())?
         } else {
             let advise = |missing| Error::new(format!("{missing}; {}", self.advice()));
-            (self.inner.program(&program).map_err(advise)?, Vec::new())
+            let program = self.inner.program(&program).map_err(advise)?;
+            self.check_build(&program).map_err(advise)?;
+            (program, Vec::new())
         };
         let args = node.args.iter().chain(&node.more_args).chain(join_args).map(|arg| fill(&arg.0));
         let filled = args.collect::<Result<Vec<_>>>()?;

@@ -41,6 +41,8 @@
 
 mod access;
 mod admin;
+mod build;
+mod cache;
 mod check;
 mod connect;
 mod file;

@@ -144,7 +144,7 @@ fn a_release_is_used_only_with_its_checksum() {
         );
         let directory = tempfile::tempdir().expect("a directory");
         let package = package::Package::parse(&url).expect("a package");
-        let unpacked = package.unpack(directory.path(), "bin/kv");
+        let unpacked = package.unpack(&find::Origin::CompiledIn("kv"), directory.path(), "bin/kv");
         assert_eq!(server.join().expect("a server"), ["GET /kv "]);
         let found = std::fs::read_to_string(directory.path().join("root/bin/kv")).ok();
         assert_eq!(found.as_deref(), is_right.then_some(binary), "{unpacked:?}");

@@ -1,0 +1,34 @@
+//! Builds a Go module. Go itself checks each dependency against `go.sum`.
+
+use super::{Project, require, run};
+use crate::adapter::find;
+use crate::{Error, Result};
+use std::path::Path;
+use std::process::Command;
+
+/// The first Go that changes neither `go.mod` nor `go.sum` in a build.
+const OLDEST: &str = "1.16";
+
+pub(super) fn build(project: &Project<'_>, work: &Path, binary: &Path) -> Result<()> {
+    let Project { dependency, version, sources, .. } = project;
+    let module = sources.text("go.mod")?;
+    let lines = || module.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
+    if !lines().any(|words| words.windows(2).any(|pair| pair == [*dependency, *version])) {
+        return Err(Error::new(format!(
+            "go.mod does not require {dependency} {version}, which node.packages names; write the \
+             same version into both"
+        )));
+    }
+    let least = lines().find_map(|words| words.strip_prefix(&["go"])?.first().copied());
+    let go = || {
+        // `make setup` puts a Go there if that of the host is too old.
+        let mut go = Command::new(find::tool("go/bin/go"));
+        go.current_dir(work).envs([("GOWORK", "off"), ("GO111MODULE", "on")]);
+        go.env("CGO_ENABLED", std::env::var_os("CGO_ENABLED").unwrap_or_else(|| "0".into()));
+        go
+    };
+    // In the module, a Go that is allowed to download a later one answers as that one.
+    require("Go", least.unwrap_or(OLDEST), go().arg("version"))?;
+    let options = ["build", "-mod=readonly", "-trimpath", "-ldflags=-s -w", "-o"];
+    run(go().args(options).arg(binary)).map(drop)
+}
