@@ -55,3 +55,23 @@ fn what_cannot_be_decrypted_counts_as_unread() {
         assert!(messages.len() < sent.len() && share < 0.9, "{suite:?}: {share}");
     }
 }
+
+#[test]
+fn a_first_byte_in_a_segment_of_its_own_selects_tls_or_begins_a_plain_message() {
+    let sent = script(20, true);
+    let mut plain = Framing::Length.encode(&sent);
+    let (mut encrypted, secrets) = tls::encrypt(&plain, tls::suites().next().expect("a suite"));
+    encrypted.insert(0, (true, vec![4]));
+    let first = (plain[0].0, vec![plain[0].1.remove(0)]);
+    plain.insert(0, first);
+    let secrets = Arc::new(secrets);
+    for wire in [encrypted, plain] {
+        let capture = made_up("", Framing::Length.protocol(), &wire);
+        let (mut reader, mut count) = (Reader::new(capture.protocol, &capture.peers), 0);
+        reader.decrypt(secrets.clone());
+        for segment in &capture.segments {
+            reader.take(&segment.segment(), &mut |_, _, _| count += 1);
+        }
+        assert_eq!((count, reader.balance().unread), (sent.len(), Vec::new()));
+    }
+}

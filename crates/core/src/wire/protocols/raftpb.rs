@@ -7,7 +7,7 @@
 //! Snapshot  1 data, 2 metadata (1 conf_state, 2 index, 3 term)
 //! ```
 //!
-//! tikv omits zeros, etcd writes them: zero and absent mean the same.
+//! tikv omits zeros, and etcd some since 3.7: zero and absent mean the same.
 
 use super::conf_change;
 use super::protobuf::{Broken, Fields, Value, varint};
@@ -130,7 +130,7 @@ pub(crate) fn read_front(bytes: &[u8], entries: &mut Vec<Entry>) -> Option<Read>
 }
 
 /// Whether these bytes can hardly be anything but the first part of an entry of this length: its
-/// type, term and index, and the size of the data that fills the rest.
+/// type if it has one, its term and index, and the size of the data that fills the rest.
 pub(crate) fn begins_entry(bytes: &[u8], length: u64) -> bool {
     let mut rest = bytes;
     let mut field = |tag: u8| {
@@ -138,7 +138,8 @@ pub(crate) fn begins_entry(bytes: &[u8], length: u64) -> bool {
         rest = behind;
         Some(value)
     };
-    let [Some(0..=2), Some(1..), Some(1..), Some(size)] = [0x08, 0x10, 0x18, 0x22].map(&mut field)
+    let [None | Some(0..=2), Some(1..), Some(1..), Some(size)] =
+        [0x08, 0x10, 0x18, 0x22].map(&mut field)
     else {
         return false;
     };

@@ -115,6 +115,8 @@ struct Direction {
     /// The encrypted records of the handshake that were passed over.
     skipped: usize,
     is_lost: bool,
+    /// The first byte of the connection, if it came alone. It may select TLS.
+    selector: Option<u8>,
     /// Whether `pending` has a whole record.
     is_waiting: bool,
     /// Bytes of the handshake, and those around the plaintext in records.
@@ -182,6 +184,9 @@ impl Decryptor {
     /// Takes the next piece of a direction, and passes on the plaintext that it completes. What
     /// cannot be decrypted is passed on as a gap.
     pub(super) fn take(&mut self, way: Way, piece: Piece<'_>, plain: &mut dyn FnMut(Piece<'_>)) {
+        if self.holds_selector(way, piece, plain) {
+            return;
+        }
         let mut bytes = match piece {
             Piece::Bytes { bytes, .. } => bytes,
             Piece::Gap(_) => {
@@ -197,9 +202,8 @@ impl Decryptor {
                 self.failure = Some(TOO_OLD);
             }
             // Systems that share a port send one byte before it, which selects TLS.
-            let is_hello =
-                |at: &usize| matches!(bytes[*at..], [HANDSHAKE, 3, 0..=3, _, _, CLIENT_HELLO, ..]);
-            let Some(start) = (0..2).find(is_hello).filter(|_| self.greeting > 0) else {
+            let start = (0..2).find(|at| is_client_hello(&bytes[*at..]));
+            let Some(start) = start.filter(|_| self.greeting > 0) else {
                 self.greeting = self.greeting.saturating_sub(bytes.len());
                 return plain(piece);
             };
@@ -210,6 +214,31 @@ impl Decryptor {
             return plain(Piece::Gap(bytes.len() as u64));
         }
         self.decrypt(way, bytes, plain);
+    }
+
+    /// Keeps a first byte that comes alone, and passes it on later unless a `ClientHello` follows.
+    fn holds_selector(
+        &mut self,
+        way: Way,
+        piece: Piece<'_>,
+        plain: &mut dyn FnMut(Piece<'_>),
+    ) -> bool {
+        let is_first = self.is_whole && self.client.is_none() && self.greeting == GREETING_MAX;
+        let own = &mut self.directions[way.index()];
+        match (own.selector.take(), piece) {
+            (None, Piece::Bytes { bytes: &[byte], .. }) if is_first => {
+                own.selector = Some(byte);
+                own.overhead += 1;
+                self.greeting -= 1;
+            }
+            (Some(_), Piece::Bytes { bytes, .. }) if is_client_hello(bytes) => {}
+            (Some(byte), _) => {
+                own.overhead -= 1;
+                plain(Piece::Bytes { bytes: &[byte], starts: true });
+            }
+            (None, _) => {}
+        }
+        own.selector.is_some()
     }
 
     /// Passes on the plaintext of the records that wait, and of those that these bytes complete.
@@ -343,4 +372,8 @@ impl Decryptor {
             self.secrets.forget(&session);
         }
     }
+}
+
+const fn is_client_hello(bytes: &[u8]) -> bool {
+    matches!(bytes, [HANDSHAKE, 3, 0..=3, _, _, CLIENT_HELLO, ..])
 }

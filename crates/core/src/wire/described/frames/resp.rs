@@ -1,5 +1,8 @@
-//! The protocol of Redis (RESP 2). Each value becomes a list of msgpack: an array has its items, a
+//! The protocol of Redis (RESP). Each value becomes a list of msgpack: an array has its items, a
 //! line has its words, and anything else is the only item. An error keeps its `-`.
+//!
+//! A type of RESP 3 is read as what Redis sends for it in RESP 2, so one description fits both.
+//! Pushes and attributes have no such form, and are not read.
 
 use super::buffer::Buffer;
 use super::{Frame, Interpreter, TLS, is_tls};
@@ -10,6 +13,9 @@ use rmp::encode as msgpack;
 
 /// Limit of a line, which is that of Redis.
 const LINE_MAX: usize = 64 << 10;
+
+/// The length of the format before a verbatim string, such as `txt:`.
+const FORMAT_LEN: u32 = 4;
 
 const INVALID: Step = Step::Lost("a value that is not RESP");
 
@@ -22,6 +28,8 @@ struct Converter {
     ahead: u64,
     /// The bytes of a bulk string that are still to come before its line break.
     bulk: Option<usize>,
+    /// How many of them are its format.
+    format: usize,
     /// The bytes of the next line that have no line break.
     searched: usize,
 }
@@ -31,7 +39,8 @@ impl Converter {
     fn next(&mut self, bytes: &[u8]) -> Result<usize, Step> {
         if let Some(left @ 1..) = &mut self.bulk {
             let len = bytes.len().min(*left);
-            self.out.push(&bytes[..len]);
+            self.out.push(&bytes[self.format.min(len)..len]);
+            self.format = self.format.saturating_sub(len);
             *left -= len;
             return Ok(len);
         }
@@ -54,22 +63,32 @@ impl Converter {
         let (out, is_first) = (&mut self.out, self.ahead == 0);
         self.ahead = self.ahead.saturating_sub(1);
         let Some((&marker, rest)) = line.split_first() else { return is_first.then_some(()) };
-        if is_first && matches!(marker, b'$' | b':') {
+        if is_first && matches!(marker, b'$' | b':' | b'_' | b'#' | b',' | b'(' | b'=' | b'!') {
             _ = msgpack::write_array_len(out, 1);
         }
         let text = if marker == b'+' { rest } else { line };
         match (marker, Value::Text(rest).integer()) {
             (b'*' | b'$', Some(-1)) => _ = msgpack::write_nil(out),
             (b':', number) => _ = msgpack::write_sint(out, number?),
-            (b'*', count) => {
-                let count = u32::try_from(count?).ok()?;
+            (b'_', _) if rest.is_empty() => _ = msgpack::write_nil(out),
+            (b'#', _) if matches!(rest, b"t" | b"f") => {
+                _ = msgpack::write_sint(out, (rest == b"t").into());
+            }
+            (b',' | b'(', _) => _ = msgpack::write_bin(out, rest),
+            (b'*' | b'~' | b'%', count) => {
+                let each = if marker == b'%' { 2 } else { 1 };
+                let count = u32::try_from(count?).ok()?.checked_mul(each)?;
                 self.ahead = self.ahead.checked_add(count.into())?;
                 _ = msgpack::write_array_len(out, count);
             }
-            (b'$', len) => {
+            (b'$' | b'=' | b'!', len) => {
                 let len = u32::try_from(len?).ok()?;
-                self.bulk = Some(len as usize);
-                _ = msgpack::write_bin_len(out, len);
+                let format = if marker == b'=' { FORMAT_LEN } else { 0 };
+                let sign: &[u8] = if marker == b'!' { b"-" } else { b"" };
+                let kept = len.checked_sub(format)?.checked_add(to_u32(sign.len()))?;
+                (self.bulk, self.format) = (Some(len as usize), format as usize);
+                _ = msgpack::write_bin_len(out, kept);
+                out.push(sign);
             }
             (b'+' | b'-' | b'a'..=b'z' | b'A'..=b'Z', _) if is_first => {
                 let words = text.split(|byte| *byte == b' ').filter(|word| !word.is_empty());
@@ -143,5 +162,39 @@ impl<I: Interpreter> Decoder for Resp<I> {
         }
         self.lose(way);
         (bytes.is_empty() && is_complete).then_some(0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Spaces separate its lines.
+    fn convert(value: &str) -> Option<Vec<u8>> {
+        let text = value.replace(' ', "\r\n") + "\r\n";
+        let (mut converter, mut rest) = (Converter::default(), text.as_bytes());
+        while !rest.is_empty() {
+            let part = if converter.bulk > Some(0) { &rest[..1] } else { rest };
+            rest = &rest[converter.next(part).ok()?..];
+        }
+        Some(converter.frame(Way::There, None)?.bytes.to_vec())
+    }
+
+    #[test]
+    fn a_value_of_resp_3_is_read_as_that_of_resp_2() {
+        for (new, old) in [
+            ("_", "$-1"),
+            ("#t", ":1"),
+            (",1.5", "$3 1.5"),
+            ("(12", "$2 12"),
+            ("=6 txt:ab", "$2 ab"),
+            ("!3 ERR", "-ERR"),
+            ("%2 +term :7 +log ~2 #f _", "*4 +term :7 +log *2 :0 $-1"),
+        ] {
+            assert_eq!(convert(new).expect(new), convert(old).expect(old), "{new}");
+        }
+        for unread in [">1 :1", "|1 +a :1 :2", "#x", "_x", "=2 ab", "%1 :1", "%4294967295", "$?"] {
+            assert_eq!(convert(unread), None, "{unread}");
+        }
     }
 }

@@ -196,7 +196,8 @@ fn joined_in_the_middle_app_entries_without_entries_say_no_term() {
 fn a_stream_is_joined_at_a_frame_that_is_larger_than_its_chunk() {
     let large = [entry(6, 2, &vec![b'x'; 10_000])];
     let full = [&[2], &framed(&message(3, [2, 2, 5, 5], &large))[..]].concat();
-    for data in [app_entries(&large, 5), full] {
+    let without_type = [large[0][2..].to_vec()];
+    for data in [app_entries(&large, 5), app_entries(&without_type, 5), full] {
         let bytes: Vec<u8> = data.chunks(2_048).flat_map(chunk).collect();
         let mut talk = Talk::new(Some(Way::There));
         talk.decoder.lose(Way::Back);
