@@ -55,6 +55,11 @@ fn etcd_is_read_through_tls() {
 }
 
 #[test]
+fn current_etcd_is_read() {
+    rules_act_on_the_leaders("etcd:v3.7", "register");
+}
+
+#[test]
 fn consul_is_read_among_its_other_traffic() {
     rules_act_on_the_leaders("consul", "register");
 }
