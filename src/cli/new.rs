@@ -165,7 +165,7 @@ pub(super) fn run(args: &NewArgs) -> ExitCode {
 /// The first cluster in this host's containers that fits the adapter. Names those of other systems.
 fn choose(adapter: Option<&str>) -> Option<Seen> {
     let all = survey::all();
-    let chosen = all.iter().find(|seen| adapter.is_none_or(|name| name == seen.adapter))?;
+    let chosen = all.iter().find(|seen| adapter.is_none_or(|name| seen.fits(name)))?;
     for other in all.iter().filter(|seen| adapter.is_none() && seen.adapter != chosen.adapter) {
         let name = other.adapter;
         status::put(&format!("raftq: there are also {other}; --adapter {name} chooses them\n"));

@@ -15,7 +15,9 @@ use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Programs whose name does not begin with that of their adapter.
-const PROGRAMS: [(&str, &str); 5] = [
+const PROGRAMS: [(&str, &str); 7] = [
+    ("bao", "vault:openbao"),
+    ("openbao", "vault:openbao"),
     ("raftq-hashicorp", "hashicorp"),
     ("raftq-openraft", "openraft"),
     ("raftq", "embedded"),
@@ -95,7 +97,8 @@ pub fn peers_in_project(name: &str) -> Option<(u16, Vec<String>)> {
 
 fn among(containers: Vec<Container>) -> Vec<Seen> {
     let ports = |name| Adapter::load(name).map(|it| it.ports()).unwrap_or_default();
-    let usual = adapter::shipped().map(|name| (name, LazyCell::new(move || ports(name))));
+    let known = adapter::shipped().chain(PROGRAMS.map(|(_, name)| name));
+    let usual = known.map(|name| (name, LazyCell::new(move || ports(name))));
     let usual: BTreeMap<_, _> = usual.collect();
     let (mut groups, mut all) = (Vec::<(_, Vec<_>)>::new(), Vec::new());
     for one in containers.into_iter().filter(Container::has_own_network) {
@@ -178,6 +181,12 @@ pub fn adapter_of_node(node: &Node) -> Option<&'static str> {
 }
 
 impl Seen {
+    /// Whether this is the name of its adapter, with or without its variant.
+    #[must_use]
+    pub fn fits(&self, name: &str) -> bool {
+        self.adapter == name || self.adapter.split(':').next() == Some(name)
+    }
+
     /// Its nodes, as they are written in `cluster`. Warns of servers that may be members, too.
     #[must_use]
     pub fn nodes(&self) -> Map<String, Value> {
@@ -236,5 +245,18 @@ impl std::fmt::Display for Seen {
         let place = self.deployment.as_ref().map_or("containers".into(), ToString::to_string);
         let text = format!("{count} nodes of {adapter} in {place}");
         f.write_str(&raftq_common::text::shown(&text))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_known_program_has_an_adapter_that_can_be_loaded() {
+        assert_eq!(["bao", "vault"].map(adapter_of), [Some("vault:openbao"), Some("vault")]);
+        for (program, name) in PROGRAMS {
+            assert!(Adapter::load(name).is_ok(), "{program}");
+        }
     }
 }

@@ -30,6 +30,9 @@ impl Adapter {
         let Some(status) = self.inner.file.status_of(false, false) else { return Ok(()) };
         self.check_each(nodes, |session| {
             let _ = session.ask_first(&status.ask, &session.fields(&[]), STATUS_MAX);
+            let refusal = session.refusal.take();
+            let is_public = session.was_denied && session.public_status(STATUS_MAX).is_ok();
+            session.refusal = refusal.filter(|_| !is_public);
         })
     }
 

@@ -288,7 +288,8 @@ impl<'t> Checker<'t> {
                 && ask.driver.is_none()
                 && !matches!(
                     path[..],
-                    [.., "status" | "members" | "configuration" | "free_space"] | ["connect", ..]
+                    [.., "status" | "public_status" | "members" | "configuration" | "free_space"]
+                        | ["connect", ..]
                 )
             {
                 self.wrong(tree.locate(&path), "", &format!("{name} needs `answers`"));

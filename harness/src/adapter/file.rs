@@ -109,7 +109,8 @@ pub(super) struct NodeFields {
     #[serde(default)]
     pub(super) program: Template,
     /// Where `raftq get` downloads the program, as package URLs of the types `deb`, `pypi`, `conda`
-    /// and `generic`. The first that exists counts. Its place is the path in
+    /// and `generic`; it builds those of `golang` and `maven`.
+    /// The first that exists counts. Its place is the path in
     /// `tool("DIRECTORY/PATH")`.
     #[serde(default)]
     pub(super) packages: Vec<String>,
@@ -319,6 +320,9 @@ pub(super) struct AdminRequest {
     /// For `remove`: the node is stopped before the request, and not after it.
     #[serde(default)]
     pub(super) stop_first: bool,
+    /// For `add` and `add_learner`: the empty node is started before the request, and not after it.
+    #[serde(default)]
+    pub(super) start_first: bool,
     /// The request.
     #[serde(flatten)]
     pub(super) ask: RequestSpec,
@@ -400,12 +404,20 @@ impl AdapterFile {
         let steps = self.steps.iter().zip(1_usize..);
         all.extend(steps.map(|(step, n)| (path(&["steps", &n.to_string()]), &step.request.ask)));
         let RunningFields {
-            status, store, stays_down, loses_data, configuration, free_space, ..
+            status,
+            public_status,
+            store,
+            stays_down,
+            loses_data,
+            configuration,
+            free_space,
+            ..
         } = &self.running;
         let [comes_back, keeps_data] =
             [stays_down, loses_data].map(|it| Some(&it.as_ref()?.unless.as_ref()?.ask));
         let single = [
             (path(&["running", "status"]), status.as_ref().map(|it| &it.ask)),
+            (path(&["running", "public_status"]), public_status.as_ref().map(|it| &it.ask)),
             (path(&["running", "store", "status"]), store.status.as_ref().map(|it| &it.ask)),
             (path(&["running", "store", "cleanup"]), store.cleanup.as_ref().map(|it| &it.ask)),
             (path(&["running", "stays_down", "unless"]), comes_back),

@@ -1,13 +1,14 @@
 //! Requests to a running cluster: each has the user's credentials, and raftq logs in when a node
-//! asks for that. A password is sent to no node that does not need it.
+//! asks for that. A password is sent only after that.
 
-use super::Inner;
 use super::connect::{Connection, LoginFields, NoToken, Refusal};
 use super::request::RequestSpec;
 use super::response::{RawResponse, text_of};
+use super::running::Following;
 use super::session::NodeSession;
 use super::texts::{Expression, Template};
 use super::transport::{self, Arguments, Call, Destination};
+use super::{Adapter, Inner, NodePlace};
 use crate::Result;
 use crate::clock::Deadline;
 use crate::error::Context as _;
@@ -35,7 +36,7 @@ impl NodeSession {
         let Some(connection) = self.node.connection.clone() else {
             return self.send(ask, arguments, fields, limit);
         };
-        self.refusal = None;
+        (self.refusal, self.was_denied) = (None, false);
         let deadline = Deadline::after(limit);
         let send = |session: &mut Self, token: Option<&str>, limit| {
             let raw = session.send(ask, arguments, &connection.add_to(token, fields), limit);
@@ -52,13 +53,15 @@ impl NodeSession {
         if let Some(login) = &connection.fields.login
             && adapter.is_error(&login.when, &raw)
         {
+            self.was_denied = true;
             if connection.settings.get("user").and(connection.settings.get("password")).is_none() {
                 let refusal = Refusal::Login { response: raw.shown(), hint: String::new() };
                 return Err(Failure::NotDone(self.refuse(&refusal)));
             }
             let (node, own, fields) =
                 (self.node.clone(), login.clone(), connection.add_to(None, fields));
-            let log_in = move || log_in(&node, &own, &fields);
+            let issuers = self.issuers.clone();
+            let log_in = move || log_in(&node, &own, &fields, issuers.as_deref());
             let token =
                 connection.tokens.renew(&self.node.name, token.as_deref(), deadline, &log_in);
             let token = token.map_err(|why| match why {
@@ -71,8 +74,10 @@ impl NodeSession {
             }
         }
         connection.was_answered.fetch_or(raw.is_success, Ordering::Relaxed);
+        let denial = adapter.denial(&raw);
+        self.was_denied = denial.is_some();
         // A node that forwards a request may have tried it twice.
-        adapter.denial(&raw).map_or(Ok(raw), |it| Err(Failure::Unknown(self.refuse(&it))))
+        denial.map_or(Ok(raw), |it| Err(Failure::Unknown(self.refuse(&it))))
     }
 
     /// Keeps the error for a refusal, and returns its message.
@@ -86,12 +91,53 @@ impl NodeSession {
     }
 }
 
+/// The other nodes of a cluster, for a node that gives no token itself.
+#[derive(Debug)]
+pub(super) struct Issuers {
+    adapter: Adapter,
+    nodes: Vec<NodePlace>,
+    own: usize,
+}
+
+impl Issuers {
+    /// `None` if the adapter does not use them.
+    pub(super) fn of(adapter: &Adapter, nodes: &[NodePlace], own: usize) -> Option<Arc<Self>> {
+        let login = adapter.inner.file.connect.login.as_ref()?;
+        let are_used = login.elsewhere.is_some() && !nodes[own].is_ours();
+        are_used.then(|| Arc::new(Self { adapter: adapter.clone(), nodes: nodes.to_vec(), own }))
+    }
+
+    /// The first token or refusal. The order is random, so that a node that is cut off does not
+    /// hold up every attempt.
+    fn log_in(&self, login: &LoginFields) -> Option<Result<String, NoToken>> {
+        let mut others: Vec<usize> = (0..self.nodes.len()).filter(|i| *i != self.own).collect();
+        fastrand::shuffle(&mut others);
+        let attempt = |i| {
+            let mut other = Following::new(&self.adapter, &self.nodes, i, NodeSession::new).ok()?;
+            let session = other.current().ok()?;
+            let fields = session.node.connection.as_ref()?.add_to(None, &session.fields(&[]));
+            Some(log_in(&session.node, login, &fields, None))
+        };
+        others.into_iter().filter_map(attempt).find(|it| !matches!(it, Err(NoToken::Failed(_))))
+    }
+}
+
 /// Gets a token from a node, over a connection of its own.
-fn log_in(node: &Destination, login: &LoginFields, fields: &Value) -> Result<String, NoToken> {
+fn log_in(
+    node: &Destination,
+    login: &LoginFields,
+    fields: &Value,
+    issuers: Option<&Issuers>,
+) -> Result<String, NoToken> {
     let call = Call { node, spec: &login.ask, arguments: &[], fields, limit: LOGIN_MAX };
     let raw = transport::open(login.ask.way(), node).call(&call);
     let raw =
         raw.map_err(|(Failure::NotDone(why) | Failure::Unknown(why))| NoToken::Failed(why))?;
+    if login.elsewhere.as_ref().is_some_and(|when| node.adapter.is_error(when, &raw))
+        && let Some(result) = issuers.and_then(|it| it.log_in(login))
+    {
+        return result;
+    }
     if let Some(refusal) = node.adapter.denial(&raw) {
         return Err(NoToken::Refused(refusal));
     }

@@ -13,6 +13,7 @@ use crate::clock::{Deadline, interrupted, pause};
 use crate::system::{Extra, Failure, NodeStatus, Operation, Promise, Request, Response, Session};
 use crate::{Error, Result};
 use serde_json::Value;
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
@@ -119,7 +120,7 @@ impl Adapter {
             caller.call(&list(UNUSED))?;
             let (count, why) = match caller.keys("", Caller::attempt) {
                 Ok(keys) => match caller.remove(&keys)? {
-                    0 => return Ok(removed),
+                    0 => return Ok(removed.max(caller.remove(&caller.keys_of_other_nodes())?)),
                     count => (count, format!("{count} keys stay after `remove`")),
                 },
                 // Not every system lists by a part of a name, and the failure may have passed.
@@ -218,6 +219,23 @@ impl<'a> Caller<'a> {
         Ok(all)
     }
 
+    /// What the other nodes list, if a listing may be stale: this node may be behind. Each is asked
+    /// once, since it may be down, or never learn of a removal.
+    fn keys_of_other_nodes(&self) -> Vec<String> {
+        if self.adapter.promises().get(&Operation::List) == Some(&Promise::Linearizable) {
+            return Vec::new();
+        }
+        let all: BTreeSet<String> = std::thread::scope(|scope| {
+            let threads = (0..self.nodes.len()).filter(|node| *node != self.node).map(|node| {
+                let mut caller = Self { node, session: None, ..*self };
+                scope.spawn(move || caller.keys("", Self::attempt).unwrap_or_default())
+            });
+            let threads: Vec<_> = threads.collect();
+            threads.into_iter().flat_map(|one| one.join().expect("requests do not panic")).collect()
+        });
+        all.into_iter().collect()
+    }
+
     /// Returns their number.
     fn remove(&self, keys: &[String]) -> Result<usize> {
         let is_own = |key: &&String| (self.is_own)(&format!("{}{key}", self.adapter.prefix));
@@ -277,7 +295,7 @@ impl<T> Following<T> {
     }
 
     /// Fails while the address is not known: another program may have the former one.
-    fn current(&mut self) -> Result<&mut T, Failure> {
+    pub(super) fn current(&mut self) -> Result<&mut T, Failure> {
         let moved = self.adapter.inner.moved.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let own = &self.nodes[self.node];
         match moved.get(&own.name) {

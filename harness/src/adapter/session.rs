@@ -1,6 +1,7 @@
 //! The requests of one client to one node, by any transport.
 
 use super::file::{ClientRequest, PlainRequest, ResponseRule};
+use super::login::Issuers;
 use super::request::{RequestSpec, Way};
 use super::response::{Interpretation, RawResponse, Unusable, mismatch};
 use super::transport::{self, Arguments, Call, Destination, Transport};
@@ -30,6 +31,12 @@ pub(super) struct NodeSession {
     pub(super) was_sent: bool,
     /// The error for the user, if a running node did not accept raftq for the last request.
     pub(super) refusal: Option<Error>,
+    /// Whether the last request has failed for want of a login or of a permission.
+    pub(super) was_denied: bool,
+    /// Whether `running.public_status` has given the last status.
+    pub(super) uses_public_status: bool,
+    /// The nodes that may give a token for this one.
+    pub(super) issuers: Option<Arc<Issuers>>,
     /// What the system promises for the last response, if the response has its own promise.
     promise: Option<Promise>,
 }
@@ -69,6 +76,9 @@ impl NodeSession {
             transports: BTreeMap::new(),
             was_sent: false,
             refusal: None,
+            was_denied: false,
+            uses_public_status: false,
+            issuers: Issuers::of(adapter, &nodes, i),
             promise: None,
         })
     }

@@ -8,6 +8,7 @@ use super::session::NodeSession;
 use super::texts::Expression;
 use crate::system::{Failure, NodeStatus, Operation, Request, Response};
 use minijinja::Value;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The key that is written to find the leader. Its value is always the same.
@@ -71,7 +72,32 @@ impl Adapter {
 }
 
 impl NodeSession {
+    /// A denied request is not repeated while the public one works: it would fill the node's log.
     pub(super) fn status(
+        &mut self,
+        status: &StatusFields,
+        limit: Duration,
+    ) -> Result<NodeStatus, Failure> {
+        if self.uses_public_status {
+            return self.public_status(limit);
+        }
+        match self.read_status(status, limit) {
+            Err(denial) if self.was_denied => self.public_status(limit).or(Err(denial)),
+            result => result,
+        }
+    }
+
+    pub(super) fn public_status(&mut self, limit: Duration) -> Result<NodeStatus, Failure> {
+        let adapter = Arc::clone(&self.adapter);
+        let Some(public) = &adapter.file.running.public_status else {
+            return Err(Failure::NotDone("the adapter has no `running.public_status`".into()));
+        };
+        let status = self.read_status(public, limit);
+        self.uses_public_status = status.is_ok();
+        status
+    }
+
+    fn read_status(
         &mut self,
         status: &StatusFields,
         limit: Duration,

@@ -82,7 +82,7 @@ impl Target {
         };
         let all = survey::of_project(project)?;
         let has_port = |seen: &&Seen| seen.ports.contains(&usual);
-        match (all.iter().find(|seen| seen.adapter == name), all.iter().find(has_port)) {
+        match (all.iter().find(|seen| seen.fits(name)), all.iter().find(has_port)) {
             // A proxy may listen at the peer port, too.
             (Some(seen), _) if seen.ports != vec![usual; count_in_project(project, usual)] => {
                 listing(seen.nodes())

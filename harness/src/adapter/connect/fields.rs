@@ -15,6 +15,9 @@ pub(in crate::adapter) struct ConnectFields {
     /// address, with its scheme and port.
     #[serde(default)]
     pub(in crate::adapter) variables: BTreeMap<String, String>,
+    /// Prefixes of those variables, each with one that the client tries first: `VAULT_: BAO_`.
+    #[serde(default)]
+    pub(in crate::adapter) preferred_prefixes: BTreeMap<String, String>,
     /// The variables by which that client chooses where its keys are, and which the adapter does
     /// not follow. While one is set, raftq writes nothing.
     #[serde(default)]
@@ -35,6 +38,20 @@ pub(in crate::adapter) struct ConnectFields {
     /// The names in the certificates of all nodes, if the system prescribes them.
     #[serde(default)]
     pub(in crate::adapter) server_names: Vec<String>,
+}
+
+impl ConnectFields {
+    /// The same with the preferred name of each variable, if that is set.
+    pub(super) fn with_preferred(&self, is_set: impl Fn(&str) -> bool) -> Self {
+        let preferred = |name: &String| {
+            let all = self.preferred_prefixes.iter();
+            all.filter_map(|(usual, other)| Some(format!("{other}{}", name.strip_prefix(usual)?)))
+                .find(|it| is_set(it))
+                .unwrap_or_else(|| name.clone())
+        };
+        let variables = self.variables.iter().map(|(name, it)| (preferred(name), it.clone()));
+        Self { variables: variables.collect(), ..self.clone() }
+    }
 }
 
 /// A file in which a client saves its login. Paths are relative to the user's home directory.
@@ -62,6 +79,8 @@ pub(in crate::adapter) struct LoginFields {
     pub(in crate::adapter) ask: RequestSpec,
     /// The token in its response. It becomes `connect.token` for that node.
     pub(in crate::adapter) token: Expression,
+    /// Whether an error response to it means that the node takes only tokens of other nodes.
+    pub(in crate::adapter) elsewhere: Option<Expression>,
 }
 
 /// An error response that denies access.

@@ -77,7 +77,7 @@ impl Connection {
         given: &Settings,
         variable: impl Fn(&str) -> Option<String>,
     ) -> Result<Self> {
-        let fields = adapter.file.connect.clone();
+        let fields = adapter.file.connect.with_preferred(|name| variable(name).is_some());
         let (mut settings, variables) = with_variables(given, &fields, &variable)?;
         let saved = fields.saved_login.as_ref().and_then(|it| SavedLogin::find(it, &variable));
         let saved_login = saved.as_ref().map(|it| it.path.clone()).filter(|it| it.is_file());

@@ -11,6 +11,9 @@ use serde::Deserialize;
 pub(in crate::adapter) struct RunningFields {
     /// Replaces `status`.
     pub(in crate::adapter) status: Option<StatusFields>,
+    /// Replaces the status at a node that denies it, or at which raftq cannot log in. It has to
+    /// report the same IDs.
+    pub(in crate::adapter) public_status: Option<StatusFields>,
     /// The Raft group that this status is about, if the system has several.
     pub(in crate::adapter) group: Option<String>,
     /// Where an experiment keeps its keys.

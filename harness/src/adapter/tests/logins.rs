@@ -1,4 +1,4 @@
-//! Logins at a running node, against a server that responds as etcd does.
+//! Logins and other requests to running nodes, against servers with scripted responses.
 
 use super::*;
 use crate::adapter::connect::Connection;
@@ -66,6 +66,79 @@ fn a_listing_may_contain_the_word_that_is_the_password() {
     let listing =
         session(&etcd("me:test"), port).call(&Request::List { prefix: "t".into() }, LIMIT);
     assert_eq!(listing, Ok(Response::Listing(vec![("test".into(), String::new())])));
+}
+
+fn place(port: u16) -> NodePlace {
+    place_at(&format!("http://127.0.0.1:{port}"), &port.to_string(), None).expect("a place")
+}
+
+#[test]
+fn a_denied_status_is_read_from_the_public_one_and_not_asked_for_again() {
+    let public = (200, r#"{"raft.status": {"id": "ffffffffffffffff", "lead": "1f", "term": 4}}"#);
+    let no_leader = (200, r#"{"raft.status": {"id": "1", "lead": "0", "term": 5}}"#);
+    for (user, denial) in [("me:hidden", (403, "permission denied")), ("", EXPIRED)] {
+        let (port, server) = serve(vec![denial, public, no_leader]);
+        let mut watch = etcd(user).watch(&[place(port)], 0).expect("a watch");
+        let first = watch.status(LIMIT).expect("a status");
+        assert_eq!(
+            (first.leads, first.leader.as_deref(), first.term),
+            (false, Some("31"), Some(4))
+        );
+        assert_eq!(first.member, Some(u64::MAX.to_string()));
+        assert_eq!(watch.status(LIMIT).expect("a status").leader, None);
+        assert!(server.join().expect("a server")[2].starts_with("GET /debug/vars"));
+    }
+    let denial = (403, "permission denied");
+    let (port, _server) = serve(vec![denial, public, denial, (404, "")]);
+    let check = || etcd("me:hidden").check_status_access(&[place(port)]);
+    assert_eq!(check(), Ok(()));
+    assert!(check().expect_err("both are denied").to_string().contains("the role root"));
+}
+
+#[test]
+fn a_learner_gets_the_token_of_a_voter() {
+    let (learner, server) = serve(vec![EXPIRED, (503, "rpc not supported for learner"), DONE]);
+    let (voter, _server) = serve(vec![(200, r#"{"token": "voter.1"}"#)]);
+    let mut session =
+        etcd("me:hidden").session(&[learner, voter].map(place), 0).expect("a session");
+    assert_eq!(session.call(&write(), LIMIT), Ok(Response::Done));
+    assert!(server.join().expect("a server")[2].contains("voter.1"));
+}
+
+#[test]
+fn keys_are_removed_although_the_first_node_does_not_list_them_yet() {
+    let (behind, server) = serve(vec![(200, "[]"), (200, "[]"), (204, "")]);
+    let (ahead, _server) = serve(vec![(200, r#"[{"Path": "p/own"}, {"Path": "p/other"}]"#)]);
+    let nomad = Adapter::load("nomad").expect("the adapter").with_prefix("p/");
+    let nodes = [behind, ahead].map(place);
+    assert_eq!(nomad.remove_keys(&nodes, LIMIT, &|| false, &|key| key == "p/own"), Ok(1));
+    assert!(server.join().expect("a server")[2].starts_with("DELETE /v1/var/p/own"));
+}
+
+#[test]
+fn a_port_with_only_grpc_is_reported_with_the_option_for_another_one() {
+    const EMPTY_SETTINGS: [u8; 9] = [0, 0, 0, 4, 0, 0, 0, 0, 0];
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a port");
+    let port = listener.local_addr().expect("bound").port();
+    std::thread::spawn(move || {
+        let (mut stream, _) = listener.accept().expect("a call");
+        asked(&mut stream);
+        stream.write_all(&EMPTY_SETTINGS).expect("a frame");
+    });
+    let result = session(&etcd(""), port).call(&write(), LIMIT);
+    assert!(is_unknown(&result) && format!("{result:?}").contains("--client-port"), "{result:?}");
+}
+
+#[test]
+fn only_openbao_prefers_its_own_variables() {
+    let both = [("VAULT_TOKEN", "of-vault"), ("BAO_TOKEN", "of-bao")];
+    for (adapter, set, token) in [
+        ("vault:openbao", &both[..], Some("of-bao")),
+        ("vault:openbao", &both[..1], Some("of-vault")),
+        ("vault", &both[1..], None),
+    ] {
+        assert_eq!(connection(adapter, &[], set).expect(adapter).settings.get("token"), token);
+    }
 }
 
 fn connection(adapter: &str, given: &[(&str, &str)], set: &[(&str, &str)]) -> Result<Connection> {

@@ -28,6 +28,10 @@ const STREAM_MAX_BYTES: u64 = 256 << 20;
 /// The most redirects that one request follows.
 const REDIRECTS_MAX: usize = 3;
 
+/// The error for a running node whose response does not begin as one of HTTP/1.1.
+const OTHER_PROTOCOL: &str =
+    "this port has no HTTP/1.1, perhaps only gRPC: pass the port for HTTP with --client-port";
+
 /// An HTTP call to make.
 #[derive(Debug, Clone)]
 struct HttpRequest<'c> {
@@ -51,6 +55,8 @@ impl HttpRequest<'_> {
 pub(super) struct Connection {
     agent: ureq::Agent,
     refusal: RefCell<Option<Refusal>>,
+    /// Whether raftq did not start the node.
+    is_running: bool,
     /// The hosts and ports to which a redirect is followed. No other place gets its secrets.
     redirects_to: Vec<String>,
     /// The address and the name of each node.
@@ -124,7 +130,8 @@ impl Connection {
         let connector = ByName { connection: node.connection.clone(), nodes: node.nodes.clone() };
         let agent = ureq::Agent::with_parts(config, connector, AddressFirst(pinned));
         let (redirects_to, nodes) = (node.redirects_to.clone(), node.nodes.clone());
-        Self { agent, refusal: RefCell::default(), redirects_to, nodes }
+        let is_running = node.connection.is_some();
+        Self { agent, refusal: RefCell::default(), is_running, redirects_to, nodes }
     }
 
     fn open(&self, mut asked: HttpRequest<'_>, limit: Duration) -> Result<Response<Body>, Failure> {
@@ -193,6 +200,10 @@ impl Connection {
         let request = self.agent.configure_request(request).timeout_global(Some(limit)).build();
         self.agent.run(request).map_err(|error| {
             self.refusal.replace(Refusal::of_http(&error));
+            // The library has this cause only as text.
+            if self.is_running && error.to_string().contains("invalid HTTP version") {
+                return Failure::Unknown(OTHER_PROTOCOL.into());
+            }
             silent(&error)
         })
     }
