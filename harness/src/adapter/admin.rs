@@ -61,6 +61,12 @@ impl Adapter {
         self.inner.file.admin.get(&Admin::Remove).is_some_and(|call| call.stop_first)
     }
 
+    /// Whether this request adds only a node that runs already.
+    #[must_use]
+    pub fn starts_before(&self, what: Admin) -> bool {
+        self.inner.file.admin.get(&what).is_some_and(|call| call.start_first)
+    }
+
     /// Makes such a request once. Returns an error if the adapter does not define the request, or
     /// if it cannot be made.
     pub fn administer(

@@ -138,8 +138,10 @@ impl Cluster {
             }
             Ok(())
         };
-        // A single member may need the new one to commit the change.
-        let added = if self.members().len() == 1 {
+        let added = if self.adapter.starts_before(call) {
+            start().and_then(|()| self.administer(call, i))
+        } else if self.members().len() == 1 {
+            // A single member may need the new one to commit the change.
             self.repeat(call, i, REQUEST_MAX * 3, &mut start)
         } else {
             self.administer(call, i)
