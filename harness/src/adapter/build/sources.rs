@@ -36,6 +36,18 @@ const SHIPPED: &[(&str, &str)] = compiled_in![
     "hashicorp/v1.7/bolt.go",
     "hashicorp/v1.7/go.mod",
     "hashicorp/v1.7/go.sum",
+    "sofajraft/server/jars.sha256",
+    "sofajraft/server/pom.xml",
+    "sofajraft/server/src/main/java/raftq/kv/Disk.java",
+    "sofajraft/server/src/main/java/raftq/kv/Http.java",
+    "sofajraft/server/src/main/java/raftq/kv/Keys.java",
+    "sofajraft/server/src/main/java/raftq/kv/Operation.java",
+    "sofajraft/server/src/main/java/raftq/kv/Replica.java",
+    "sofajraft/server/src/main/java/raftq/kv/Settings.java",
+    "sofajraft/server/src/main/java/raftq/sofajraft/Completion.java",
+    "sofajraft/server/src/main/java/raftq/sofajraft/JraftReplica.java",
+    "sofajraft/server/src/main/java/raftq/sofajraft/KeysMachine.java",
+    "sofajraft/server/src/main/java/raftq/sofajraft/Main.java",
 ];
 
 /// The contents of files, by their paths.
