@@ -10,17 +10,20 @@ FINDS := $(patsubst finds/%/find.json,%,$(wildcard finds/*/find.json))
 
 # The adapters whose systems `raftq get` downloads; some need micromamba.
 DOWNLOADED := consul nomad ovsdb rabbitmq seaweedfs vault
+# Those that it builds with Go or Maven: for make test-systems, and for make finds-newest.
+BUILT := etcd:v3.7
+NEWEST := etcd:v3.7 hashicorp:v1.7
 SCENARIOS := sanity clients restart partition slow flaky wan pause membership snapshot storm \
 	power disk clock pressure bridge watch workloads ids queue
 
 # The targets that need each group of tools/setup.sh.
-GROUPS := cargo host etcd test user long dev labs bare bench dist fuzz mutants etcd-mutants stock
+GROUPS := cargo host etcd test user long dev labs bare bench dist fuzz mutants etcd-mutants stock go java
 need.cargo := build build-raftq build-bench install clean-host test-docs test-simulation lint-rust \
 	lint-text bench-check bench-decode bench-table
 need.host := setup-host demo bench-long
 need.etcd := demo-etcd
 need.test := setup-test test test-quick tests-built
-need.user := setup finds $(FINDS:%=find-%) $(SCENARIOS:%=test-%) test-upgrade test-bugs test-bugs-wire \
+need.user := setup finds finds-newest $(FINDS:%=find-%) $(SCENARIOS:%=test-%) test-upgrade test-bugs test-bugs-wire \
 	test-healthy test-busy test-all bench bench-clients bench-fleet bench-disk bench-hunt bench-bugs \
 	bench-mutants bench-etcd-mutants bench-real bench-systems bench-shrink bench-fixes \
 	bench-several bench-busy
@@ -34,10 +37,14 @@ need.fuzz := fuzz
 need.mutants := bench-mutants
 need.etcd-mutants := bench-etcd-mutants
 need.stock := test-stock
+ALL_FINDS := finds test-busy bench-hunt bench-real
+need.go := $(ALL_FINDS) finds-newest find-etcd-first-start find-etcd-streams find-hashicorp-vote
+need.java := $(ALL_FINDS) $(addprefix find-,$(filter kafka-% sofajraft-%,$(FINDS)))
 
 goals = $(filter $1,$(MAKECMDGOALS))
 NEEDED := $(foreach group,$(GROUPS),$(if $(call goals,$(need.$(group))),$(group))) \
-	$(if $(call goals,finds test-busy bench-hunt bench-real),$(FINDS:%=find-%),$(call goals,find-%)) \
+	$(if $(call goals,$(ALL_FINDS)),$(FINDS:%=find-%),$(call goals,find-%)) \
+	$(if $(call goals,test-systems),$(BUILT:%=get-%)) $(if $(call goals,finds-newest),$(NEWEST:%=get-%)) \
 	$(if $(call goals,test-systems test-steady test-healthy test-all bench-systems),$(DOWNLOADED:%=get-%))
 WITH_SETUP := $(sort $(foreach group,$(GROUPS),$(need.$(group))))
 
@@ -75,6 +82,7 @@ help-all: help
 	@printf '\nTests\n'
 	@echo 'make finds            every find-NAME, with its rate; writes docs/finds.md'
 	@echo '                      $(FINDS)'
+	@echo 'make finds-newest     which finds the newest releases still have (BUGS=names RUNS=n)'
 	@echo 'make test-timing      the tests that need an idle machine'
 	@echo 'make test-deaths      each death of raftq twenty times under load, with the measured gaps'
 	@echo 'make test-mistakes    each wrong name, path, field and port in turn (MISTAKES=n: a sample)'
@@ -101,7 +109,7 @@ help-all: help
 	@echo 'make lint             formatting and lints'
 	@echo 'make lint-rust        clippy, and lint-text'
 	@echo 'make lint-text        rustfmt, words, licences'
-	@echo 'make lint-scripts     shell, Python, and the clients'
+	@echo 'make lint-scripts     shell, Python, Go, Java, and the clients'
 	@echo 'make lint-web         the page of the report'
 	@printf '\nBenchmarks\n'
 	@echo 'make bench-clients    a thousand clients beside the verdict loop: how late are packets?'
@@ -164,6 +172,12 @@ $(FINDS:%=find-%): find-%: build-raftq
 finds: build-raftq
 	@finds/get.sh $(FINDS)
 	@tools/run.sh root tools/experiments/find.py $(TARGET)/release/raftq $(TARGET)/finds all
+	@tools/run.sh user tools/experiments/newest.py $(TARGET)/release/raftq $(TARGET)/newest --runs 0
+
+finds-newest: build-raftq
+	@tools/run.sh user $(TARGET)/release/raftq get $(NEWEST)
+	@tools/run.sh root tools/experiments/newest.py $(TARGET)/release/raftq $(TARGET)/newest \
+		$(BUGS) $(RUNS:%=--runs %)
 
 test: tests-built
 	@$(MAKE) --no-print-directory --jobs=2 --old-file=needed test-quick test-docs
@@ -180,7 +194,7 @@ test-timing:
 
 test-systems:
 	@RAFTQ_BUILD=full tools/test.sh built
-	@tools/run.sh user $(TARGET)/systems/raftq get $(DOWNLOADED)
+	@tools/run.sh user $(TARGET)/systems/raftq get $(DOWNLOADED) $(BUILT)
 	@tools/test.sh systems
 	@tools/web.sh test
 
@@ -343,6 +357,7 @@ lint-text:
 
 lint-scripts:
 	@tools/run.sh user tools/lint/scripts.sh
+	@tools/run.sh user tools/lint/go.sh
 
 lint-web:
 	@tools/web.sh check

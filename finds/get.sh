@@ -4,16 +4,17 @@ set -eu
 cd "$(dirname "$0")/.."
 . tools/lib.sh
 . tools/packages.sh
+get() { plan_get "$1" || as_user "$(tools/target-dir.sh)/release/raftq" get "$1"; }
 for name; do
     case $name in
     etcd-20418) adapters/etcd/setup.sh 3.5.16 && adapters/etcd/setup.sh sid ;;
+    etcd-first-start | etcd-streams) get etcd:v3.7 ;;
+    hashicorp-vote) get hashicorp:v1.7 ;;
     etcd-*)
         adapters/etcd/setup.sh 3.5.16 ||
             say "find: etcd 3.5.16 could not be installed, so there is no control"
         ;;
-    consul-* | nomad-* | ovsdb-* | rabbitmq-* | vault-*)
-        plan_get "${name%%-*}" || as_user "$(tools/target-dir.sh)/release/raftq" get "${name%%-*}"
-        ;;
+    consul-* | nomad-* | ovsdb-* | rabbitmq-* | vault-*) get "${name%%-*}" ;;
     nats-*) adapters/nats/setup.sh 2.12.1 ;;
     pysyncobj-*) adapters/pysyncobj/setup.sh 0.3.14 ;;
     esac

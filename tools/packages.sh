@@ -17,7 +17,12 @@ plan() { is_planning && echo "$*" >>"$RAFTQ_SETUP_PLAN"; }
 # plan_get SYSTEM: like `plan`, for a system that `raftq get` downloads.
 plan_get() {
     is_planning || return
-    cache=$(as_user sh -c 'echo "${XDG_CACHE_HOME:-$HOME/.cache}"')/raftq/$1
+    cache=$(as_user sh -c 'echo "${XDG_CACHE_HOME:-$HOME/.cache}"')/raftq
+    # A variant such as etcd:v3.7 goes into etcd-3.7.
+    case $1 in
+    *:v*) cache=$cache/${1%%:*}-${1#*:v} ;;
+    *) cache=$cache/$(sed -n 's/^  program: .*tool("\([^/]*\).*/\1/p' "adapters/$1/adapter.yaml") ;;
+    esac
     [ -d "$cache" ] || plan "$cache" "$1, by \`raftq get\`"
 }
 

@@ -8,6 +8,7 @@
 #   test       what `make test` needs
 #   etcd       etcd of this machine's release
 #   user       the systems that the shipped adapters start (the default)
+#   go, java   what `raftq get` builds with: a current Go; a JDK and Maven. dev includes both
 #   long       test and user, and nextest, which runs the long tests
 #   dev        long, and what all tests and lints need: a browser, promtool, npm, podman (no image is
 #              downloaded), ssh with a server that is not started, linters, the clients' packages
@@ -23,7 +24,7 @@ groups=${*:-user}
 wants() { case " $groups " in *" $1 "*) ;; *) false ;; esac; }
 
 wants labs && groups="$groups dev"
-wants dev && groups="$groups long"
+wants dev && groups="$groups long go java"
 wants long && groups="$groups test user"
 [ "${groups#--list }" = cargo ] || groups="$groups host"
 
@@ -38,6 +39,7 @@ wanted() {
             programs="$programs procps:ps curl:curl"
             ;;
         user) programs="$programs e2fsprogs:mkfs.ext4 python3:python3" ;;
+        java) programs="$programs default-jdk-headless:javac maven:mvn" ;;
         long) programs="$programs tshark:tshark" ;;
         dev)
             programs="$programs chromium:chromium chromium-driver:chromedriver npm:npm"
@@ -51,7 +53,7 @@ wanted() {
             programs="$programs rpm:rpmbuild mmdebstrap:mmdebstrap umoci:umoci jq:jq xz-utils:xz"
             programs="$programs gcc-aarch64-linux-gnu:aarch64-linux-gnu-gcc"
             ;;
-        --list | cargo | etcd | labs | get-* | find-* | fuzz | mutants | etcd-mutants) ;;
+        --list | cargo | etcd | go | labs | get-* | find-* | fuzz | mutants | etcd-mutants) ;;
         *) die "setup: there is no group \`$group\`; the top of tools/setup.sh lists them." ;;
         esac
     done
@@ -96,6 +98,16 @@ need_nextest() {
         --no-default-features --features default-no-update cargo-nextest@0.9.114
 }
 
+# Current releases of etcd need a later Go than distributions have.
+need_go() {
+    needed=$(sed -n 's/^go //p' adapters/*/*/go.mod | sort -V | tail -n 1)
+    version=$(PATH="$PWD/.tools/go/bin:$PATH" as_user go env GOVERSION 2>/dev/null) || version=
+    [ "$(printf '%s\n' "$needed" "${version#go}" | sort -V | head -n 1)" != "$needed" ] || return 0
+    can_use_conda go || die "setup: Go $needed or newer is needed, and this machine has ${version:-none}." \
+        "Put it into the PATH. On x86-64, setup installs it by itself if there is micromamba."
+    from_conda go Go
+}
+
 # QEMU is only unpacked: installing it can remove a qemu-utils of another version.
 need_qemu() {
     if [ -d .tools/qemu ] || command -v qemu-system-x86_64 >/dev/null; then return; fi
@@ -109,6 +121,7 @@ need_qemu() {
 
 fill_tools() {
     if wants stock; then need_qemu; fi
+    if wants go; then need_go; fi
     if wants etcd; then adapters/etcd/setup.sh own; fi
     if wants user; then
         for script in adapters/*/setup.sh; do "$script"; done
