@@ -1,7 +1,7 @@
 #!/bin/sh
 # Lints the Python and shell files, and checks the types of Python files outside examples/ and
 # tests/. Files in tools/unlinted.txt are older than these checks, and are left out. The clients,
-# their examples and their tests are checked in all three languages, with types.
+# their examples and their tests are checked in all three languages, with types. java.sh lints Java.
 set -eu
 cd "$(dirname "$0")/../.."
 
@@ -33,6 +33,8 @@ go vet tests/systems/strangers/*.go
 for module in clients/go examples/go-test; do
     (cd "$module" && go vet ./...)
 done
+
+tools/lint/java.sh
 
 rustfmt --check --edition 2021 clients/rust/src/lib.rs examples/cargo-test/tests/raft.rs
 # From its input, rustfmt does not look for the modules of a file.
