@@ -11,7 +11,7 @@ FINDS := $(patsubst finds/%/find.json,%,$(wildcard finds/*/find.json))
 # The adapters whose systems `raftq get` downloads; some need micromamba.
 DOWNLOADED := consul nomad ovsdb rabbitmq seaweedfs vault
 # Those that it builds with Go or Maven: for make test-systems, and for make finds-newest.
-BUILT := etcd:v3.7
+BUILT := etcd:v3.7 kafka
 NEWEST := etcd:v3.7 hashicorp:v1.7
 SCENARIOS := sanity clients restart partition slow flaky wan pause membership snapshot storm \
 	power disk clock pressure bridge watch workloads ids queue
@@ -39,7 +39,7 @@ need.etcd-mutants := bench-etcd-mutants
 need.stock := test-stock
 ALL_FINDS := finds test-busy bench-hunt bench-real
 need.go := $(ALL_FINDS) finds-newest find-etcd-first-start find-etcd-streams find-hashicorp-vote
-need.java := $(ALL_FINDS) $(addprefix find-,$(filter kafka-% sofajraft-%,$(FINDS)))
+need.java := $(ALL_FINDS) $(need.labs) $(addprefix find-,$(filter kafka-% sofajraft-%,$(FINDS)))
 
 goals = $(filter $1,$(MAKECMDGOALS))
 NEEDED := $(foreach group,$(GROUPS),$(if $(call goals,$(need.$(group))),$(group))) \
@@ -138,7 +138,7 @@ $(WITH_SETUP): needed
 
 # Each target builds only what it runs.
 build: build-raftq
-	@tools/run.sh user cargo build --release --package raftq-openraft
+	@tools/run.sh user cargo build --release --package raftq-openraft --package raftq-kafka
 
 build-raftq:
 	@tools/run.sh user cargo build --release --package raftq --bins
@@ -146,7 +146,8 @@ build-raftq:
 build-bench:
 	@tools/run.sh user cargo build --release --package raftq --package raftq-bench --bins
 
-install: build-raftq
+install:
+	@tools/run.sh user cargo build --release --package raftq --package raftq-kafka --bins
 	@tools/dist/install.sh $(TARGET)/release "$(DESTDIR)$(PREFIX)/bin"
 
 uninstall:

@@ -78,7 +78,7 @@ fn install_and_uninstall_take_paths_with_spaces() {
     let home = tempfile::tempdir().expect("a directory");
     let (built, bin) = (home.path().join("my build"), home.path().join("my tools/bin"));
     fs::create_dir_all(built.join("release")).expect("a directory");
-    for name in ["raftq", "raftq-nats"] {
+    for name in ["raftq", "raftq-nats", "raftq-kafka"] {
         fs::copy("/bin/true", built.join("release").join(name)).expect("a binary");
     }
     let stubs = home.path().join("stubs");
@@ -86,7 +86,7 @@ fn install_and_uninstall_take_paths_with_spaces() {
     stub(&stubs.join("cargo"), &format!("echo '{}'", json!({ "target_directory": built })));
     stub(&stubs.join("sudo"), "false");
     let path = format!("{}:/usr/bin:/bin", stubs.display());
-    for (target, files) in [("install", 2), ("uninstall", 0)] {
+    for (target, files) in [("install", 3), ("uninstall", 0)] {
         let mut command = make(&["--old-file=needed", target, "PREFIX=~/my tools"]);
         let output = command.env("HOME", home.path()).env("PATH", &path).output().expect("make");
         assert!(output.status.success(), "{output:?}");

@@ -29,7 +29,7 @@ build() {
     # Word splitting is intended: zero or two words.
     # shellcheck disable=SC2086
     CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER=aarch64-linux-gnu-gcc \
-        cargo build --release --target "$triple" --package raftq $pages --bins
+        cargo build --release --target "$triple" --package raftq --package raftq-kafka $pages --bins
     [ -z "$pages" ] || "$target/$triple/release/raftq-pages" "$out/share"
     unset RUSTFLAGS
 }
@@ -37,12 +37,14 @@ build() {
 # lay_out PROCESSOR: puts all files into $files, as they are installed.
 lay_out() {
     rm -rf "$files"
+    built=$target/$1-unknown-linux-gnu/release
     install -D -s --strip-program="$1-linux-gnu-strip" -m 755 -t "$files/usr/bin" \
-        "$target/$1-unknown-linux-gnu/release/raftq" "$target/$1-unknown-linux-gnu/release/raftq-nats"
+        "$built/raftq" "$built/raftq-nats" "$built/raftq-kafka"
     cp -r "$out/share" "$files/usr/share"
     gzip -9n "$files"/usr/share/man/man1/*
     install -D -m 644 -t "$files/usr/share/doc/raftq" README.md CHANGELOG.md LICENSE-MIT LICENSE-APACHE
-    cargo tree --package raftq --edges normal --prefix none --target "$1-unknown-linux-gnu" \
+    cargo tree --package raftq --package raftq-kafka \
+        --edges normal --prefix none --target "$1-unknown-linux-gnu" \
         --format '{p}: {l}' | sed -n 's/^\([^ ]* v[^ ]*\).*: /\1: /p' | grep -v '^raftq' | sort -u \
         >"$files/usr/share/doc/raftq/licences-of-libraries"
     # The last paragraph of this file is the licence, with a dot for each empty line.

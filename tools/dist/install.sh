@@ -1,5 +1,5 @@
 #!/bin/sh
-# install.sh BUILT FOLDER: copies raftq and its driver for NATS from BUILT into FOLDER.
+# install.sh BUILT FOLDER: copies raftq and its drivers from BUILT into FOLDER.
 # install.sh - FOLDER: removes them from FOLDER.
 set -eu
 cd "$(dirname "$0")/../.."
@@ -15,10 +15,10 @@ who=as_root
 [ ! -w "$above" ] || who=env
 
 if [ "$built" = - ]; then
-    "$who" rm -f "$folder/raftq" "$folder/raftq-nats"
+    "$who" rm -f "$folder/raftq" "$folder/raftq-nats" "$folder/raftq-kafka"
     exit
 fi
-"$who" install -D -s -m 755 -t "$folder" "$built/raftq" "$built/raftq-nats"
+"$who" install -D -s -m 755 -t "$folder" "$built/raftq" "$built/raftq-nats" "$built/raftq-kafka"
 say "installed: $folder/raftq"
 # raftq mostly runs as root, and sudo has a PATH of its own.
 if [ -z "${DESTDIR:-}" ] && [ "$(id -u)" != 0 ] && ! sudo sh -c 'command -v raftq' >/dev/null; then

@@ -35,6 +35,7 @@ const SHIPPED: &[(&str, &str)] = &[
     ("embedded", include_str!("../../adapters/embedded.yaml")),
     ("etcd", include_str!("../../adapters/etcd.yaml")),
     ("hashicorp", include_str!("../../adapters/hashicorp.yaml")),
+    ("kafka", include_str!("../../adapters/kafka.yaml")),
     ("nats", include_str!("../../adapters/nats.yaml")),
     ("nomad", include_str!("../../adapters/nomad.yaml")),
     ("openraft", include_str!("../../adapters/openraft.yaml")),

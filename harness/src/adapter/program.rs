@@ -3,9 +3,9 @@
 
 use super::response::RawResponse;
 use super::transport::command;
-use super::{Adapter, Joining, NodePlace};
-use crate::Result;
+use super::{Adapter, Joining, NodePlace, cluster_fields, shipped};
 use crate::text::shown;
+use crate::{Error, Result};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::path::Path;
@@ -41,6 +41,21 @@ impl Adapter {
         let named = launch.args.iter().filter_map(|arg| std::fs::canonicalize(arg).ok());
         let files = named.filter(|it| it.is_file()).map(|it| it.display().to_string()).collect();
         Ok(Program { files, ..self.program_at(&launch.program) })
+    }
+
+    /// Fails if the binary of the driver is missing, and no node can report its status without it.
+    pub(crate) fn check_driver(&self, nodes: &[NodePlace]) -> Result<()> {
+        let inner = &self.inner;
+        let is_needed = inner.file.status.as_ref().is_some_and(|it| it.ask.driver.is_some());
+        let driver = inner.file.driver.as_ref().filter(|_| is_needed && !nodes.is_empty());
+        let name = driver.and_then(|it| inner.fill(&it.program.0, &cluster_fields(nodes, 0)).ok());
+        let Some(Err(missing)) = name.map(|name| inner.program(&name)) else { return Ok(()) };
+        let advice = if shipped().any(|it| self.name().split(':').next() == Some(it)) {
+            "`make install` or `make build` in the source directory of raftq builds this driver"
+        } else {
+            "install this driver, or write its path into `driver.program`"
+        };
+        Err(Error::new(format!("{missing}; {advice}")))
     }
 
     /// Asks the binary at this path for its version.

@@ -179,6 +179,7 @@ impl Cluster {
         adapter: &Adapter,
         directory: &Path,
     ) -> Result<Self> {
+        adapter.check_driver(&places)?;
         adapter.begin_cluster();
         let host = Watch::start()?;
         let logs = directory.join("nodes");

@@ -167,9 +167,11 @@ fn start_agent(
     host.put(program, "raftq")?;
     let hint = "name a static binary for that host with --program; `make dist` builds them";
     host.step(&["try", "raftq"]).map_err(|e| Error::with_hint(e.message, hint))?;
-    let driver = program.with_file_name("raftq-nats");
-    if driver.is_file() {
-        host.put(&driver, "raftq-nats")?;
+    for name in ["raftq-nats", "raftq-kafka"] {
+        let driver = program.with_file_name(name);
+        if driver.is_file() {
+            host.put(&driver, name)?;
+        }
     }
     let (urls, limits) = (access.public_urls(), allowed.options());
     let mut words =

@@ -36,6 +36,8 @@ const SHIPPED: &[(&str, &str)] = compiled_in![
     "hashicorp/v1.7/bolt.go",
     "hashicorp/v1.7/go.mod",
     "hashicorp/v1.7/go.sum",
+    "kafka/server/jars.sha256",
+    "kafka/server/pom.xml",
     "sofajraft/server/jars.sha256",
     "sofajraft/server/pom.xml",
     "sofajraft/server/src/main/java/raftq/kv/Disk.java",

@@ -6,7 +6,8 @@ use super::*;
 fn every_shipped_adapter_and_each_of_its_variants_loads() {
     for name in shipped() {
         let adapter = Adapter::load(name).expect("a shipped adapter");
-        let is_special = ["consul", "ovsdb", "rabbitmq", "seaweedfs", "vault"].contains(&name);
+        let is_special =
+            ["consul", "kafka", "ovsdb", "rabbitmq", "seaweedfs", "vault"].contains(&name);
         assert!(is_special || adapter.promises().len() == 6, "{name} offers everything");
         assert!(adapter.promises().contains_key(&Operation::Write), "{name} can be probed");
         for variant in adapter.variants() {
