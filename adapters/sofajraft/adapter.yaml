@@ -73,6 +73,9 @@ node:
     - -Dorg.slf4j.simpleLogger.showDateTime=true
     - -Dorg.slf4j.simpleLogger.showShortLogName=true
     - -Dorg.slf4j.simpleLogger.showThreadName=false
+    # 1.4.0 reads private fields of Throwable and ArrayList.
+    - --add-opens=java.base/java.lang=ALL-UNNAMED
+    - --add-opens=java.base/java.util=ALL-UNNAMED
     - raftq.sofajraft.Main
     - --name={{ node.name }}
     - --data={{ node.data }}
