@@ -163,6 +163,12 @@ fn etcd_is_called_by_grpc_and_its_leader_is_unknown_until_its_wire_is_read() {
 }
 
 #[test]
+fn grpcio_may_use_an_edition_and_compress_its_responses() {
+    let project = Project::new();
+    project.says("raftq adapter check ./edition.yaml", 0, &["works      write", "works      read"]);
+}
+
+#[test]
 fn grpc_works_over_tls() {
     let addresses = [1, 2, 3].map(|node| format!("10.77.0.{node}"));
     let own = rcgen::generate_simple_self_signed(addresses).expect("a certificate");

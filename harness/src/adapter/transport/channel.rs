@@ -5,11 +5,15 @@ use crate::clock::Deadline;
 use crate::number::to_u32;
 use crate::system::Failure;
 use bytes::Bytes;
+use flate2::bufread::{MultiGzDecoder, ZlibDecoder};
 use h2::client::SendRequest;
 use http::{HeaderMap, HeaderValue, Request};
+use percent_encoding::percent_decode;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
+use std::borrow::Cow;
 use std::error::Error;
+use std::io::Read;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -20,6 +24,13 @@ use tokio_rustls::TlsConnector;
 
 /// The flag for compression and the length before each message.
 const PREFIX: usize = 5;
+
+const TOO_LARGE: &str = "the response is larger than 16 MiB";
+
+/// The names of the status codes, by their numbers.
+const CODES: &str = "OK CANCELLED UNKNOWN INVALID_ARGUMENT DEADLINE_EXCEEDED NOT_FOUND \
+    ALREADY_EXISTS PERMISSION_DENIED RESOURCE_EXHAUSTED FAILED_PRECONDITION ABORTED OUT_OF_RANGE \
+    UNIMPLEMENTED INTERNAL UNAVAILABLE DATA_LOSS UNAUTHENTICATED";
 
 #[derive(Debug)]
 pub(super) struct Channel {
@@ -40,14 +51,49 @@ pub(super) struct Reply {
 }
 
 impl Reply {
-    /// Its only message.
-    pub(super) fn message(&self) -> Result<&[u8], &'static str> {
+    /// The name of its status.
+    pub(super) fn code(&self) -> &'static str {
+        CODES.split(' ').nth(self.status).unwrap_or("UNKNOWN")
+    }
+
+    /// The text that comes with its status.
+    pub(super) fn error(&self) -> String {
+        percent_decode(self.header("grpc-message")).decode_utf8_lossy().into_owned()
+    }
+
+    /// Its only message. Some servers compress it, although raftq does not ask for that.
+    pub(super) fn message(&self) -> Result<Cow<'_, [u8]>, String> {
         match self.bytes.split_first_chunk::<PREFIX>() {
-            Some(([0, len @ ..], rest)) if u32::from_be_bytes(*len) as usize == rest.len() => {
-                Ok(rest)
+            Some(([flag @ (0 | 1), len @ ..], rest))
+                if u32::from_be_bytes(*len) as usize == rest.len() =>
+            {
+                if *flag == 0 {
+                    Ok(rest.into())
+                } else {
+                    self.decompress(rest).map(Cow::Owned)
+                }
             }
-            _ => Err("the response is not one uncompressed message"),
+            _ => Err("the response is not one message".into()),
         }
+    }
+
+    fn decompress(&self, bytes: &[u8]) -> Result<Vec<u8>, String> {
+        let decoder: &mut dyn Read = match self.header("grpc-encoding") {
+            b"gzip" => &mut MultiGzDecoder::new(bytes),
+            b"deflate" => &mut ZlibDecoder::new(bytes),
+            other => {
+                let name = other.escape_ascii();
+                return Err(format!("the response is compressed by `{name}`; use gzip or deflate"));
+            }
+        };
+        let mut plain = Vec::new();
+        let len = decoder.take(RESPONSE_MAX as u64 + 1).read_to_end(&mut plain);
+        let len = len.map_err(|e| format!("the response cannot be decompressed: {e}"))?;
+        if len > RESPONSE_MAX { Err(TOO_LARGE.into()) } else { Ok(plain) }
+    }
+
+    fn header(&self, name: &str) -> &[u8] {
+        self.headers.get(name).map_or(&[], HeaderValue::as_bytes)
     }
 }
 
@@ -113,7 +159,7 @@ impl Channel {
                 bytes.extend_from_slice(&part);
                 body.flow_control().release_capacity(part.len())?;
                 if bytes.len() > RESPONSE_MAX {
-                    return Err("the response is larger than 16 MiB".into());
+                    return Err(TOO_LARGE.into());
                 }
             }
             if !head.headers.contains_key("grpc-status") {
@@ -134,4 +180,27 @@ async fn handshake(
     let (sender, connection) = h2::client::handshake(stream).await?;
     tokio::spawn(connection);
     Ok(sender.ready().await?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use flate2::{Compression, bufread::GzEncoder};
+
+    fn message(encoding: &'static str, packed: &[u8]) -> Result<Vec<u8>, String> {
+        let mut headers = HeaderMap::new();
+        headers.insert("grpc-encoding", HeaderValue::from_static(encoding));
+        let bytes = [&[1][..], &to_u32(packed.len()).to_be_bytes(), packed].concat();
+        Reply { status: 0, headers, bytes }.message().map(Cow::into_owned)
+    }
+
+    #[test]
+    fn a_compressed_message_has_to_be_whole_and_within_the_limit() {
+        let (plain, mut packed) = (vec![7; RESPONSE_MAX / 16], Vec::new());
+        GzEncoder::new(&*plain, Compression::fast()).read_to_end(&mut packed).expect("in memory");
+        assert_eq!(message("gzip", &packed), Ok(plain));
+        assert_eq!(message("gzip", &packed.repeat(17)), Err(TOO_LARGE.into()));
+        assert!(message("gzip", &packed[..packed.len() / 2]).is_err());
+        assert!(message("zstd", &packed).is_err_and(|why| why.contains("`zstd`")));
+    }
 }

@@ -11,11 +11,6 @@ use prost_reflect::MethodDescriptor;
 use rustls::pki_types::ServerName;
 use std::net::SocketAddr;
 
-/// The names of the status codes, by their numbers.
-const CODES: &str = "OK CANCELLED UNKNOWN INVALID_ARGUMENT DEADLINE_EXCEEDED NOT_FOUND \
-    ALREADY_EXISTS PERMISSION_DENIED RESOURCE_EXHAUSTED FAILED_PRECONDITION ABORTED OUT_OF_RANGE \
-    UNIMPLEMENTED INTERNAL UNAVAILABLE DATA_LOSS UNAUTHENTICATED";
-
 #[derive(Debug, Default)]
 pub(super) struct Grpc(Option<Channel>);
 
@@ -67,15 +62,13 @@ fn find_method(
 }
 
 fn response(method: &MethodDescriptor, reply: Reply) -> Result<RawResponse, Failure> {
-    let (status, code) = (reply.status, CODES.split(' ').nth(reply.status).unwrap_or("UNKNOWN"));
+    let (status, code) = (reply.status, reply.code());
     let kind = format!("gRPC {code}");
     let response = if status == 0 {
-        let text = protos::decode(method.output(), reply.message().map_err(unknown)?);
+        let text = protos::decode(method.output(), &reply.message().map_err(unknown)?);
         RawResponse::new(kind, true, text.map_err(unknown)?)
     } else {
-        let message = reply.headers.get("grpc-message").map_or(&[][..], |it| it.as_bytes());
-        let message = percent_encoding::percent_decode(message).decode_utf8_lossy();
-        RawResponse::error(kind, message.into_owned())
+        RawResponse::error(kind, reply.error())
     };
     Ok(RawResponse { fields: context! { status, code }, ..response }.with_headers(reply.headers))
 }

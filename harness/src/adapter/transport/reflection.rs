@@ -1,6 +1,7 @@
 //! Asks a gRPC server for the types of its services (`grpc/reflection/v1/reflection.proto`).
 
 use super::channel::Channel;
+use crate::adapter::response::excerpt;
 use crate::clock::Deadline;
 use crate::system::Failure;
 use http::HeaderMap;
@@ -65,8 +66,11 @@ pub(super) fn types(
             let path = format!("/grpc.reflection.{version}.ServerReflection/ServerReflectionInfo");
             let reply = channel.call(&path, headers.clone(), &question.encode_to_vec(), deadline);
             let reply = reply.map_err(|(Failure::NotDone(why) | Failure::Unknown(why))| why)?;
-            if reply.status != UNIMPLEMENTED {
-                return Ok(Answer::decode(reply.message()?)?);
+            if reply.status == 0 {
+                return Ok(Answer::decode(&*reply.message()?)?);
+            } else if reply.status != UNIMPLEMENTED {
+                let (code, error) = (reply.code(), excerpt(&reply.error()));
+                return Err(format!("reflection fails with gRPC {code}: {error}").into());
             }
         }
         Err("the server has no reflection; add `proto` with its .proto file to the adapter".into())
@@ -83,10 +87,65 @@ pub(super) fn types(
         for file in ask(&question)?.files.all {
             let imported = file.dependency.iter().cloned();
             open.extend(imported.map(|it| Question { file: Some(it), ..Question::default() }));
-            files.insert(file.name().to_owned(), file);
+            files.insert(file.name().to_owned(), with_known_syntax(file)?);
         }
     }
     let mut pool = DescriptorPool::new();
     pool.add_file_descriptor_protos(files.into_values())?;
     Ok(pool)
+}
+
+/// The library panics at any syntax but proto2 and proto3. An edition is read as proto3, as it is
+/// in the files of `proto`.
+fn with_known_syntax(file: FileDescriptorProto) -> Result<FileDescriptorProto, String> {
+    let syntax = match file.syntax() {
+        "" | "proto2" => "proto2",
+        "proto3" | "editions" => "proto3",
+        other => {
+            let [name, other] = [file.name(), other].map(excerpt);
+            return Err(format!("{name} has the unknown syntax `{other}`; use `proto` instead"));
+        }
+    };
+    Ok(FileDescriptorProto { syntax: Some(syntax.into()), ..file })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::time::Duration;
+
+    async fn deny(listener: tokio::net::TcpListener) -> Result<(), Box<dyn Error>> {
+        let mut connection = h2::server::handshake(listener.accept().await?.0).await?;
+        // A request that is dropped resets its stream.
+        let mut requests = Vec::new();
+        while let Some((request, mut respond)) = connection.accept().await.transpose()? {
+            let head = http::Response::builder().header("grpc-status", "16");
+            respond.send_response(head.header("grpc-message", "no%20token").body(())?, true)?;
+            requests.push(request);
+        }
+        Ok(())
+    }
+
+    #[test]
+    fn a_denial_is_reported_with_its_status() {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let runtime = runtime.expect("a runtime");
+        let listener = runtime.block_on(tokio::net::TcpListener::bind("127.0.0.1:0"));
+        let listener = listener.expect("a port");
+        let at = listener.local_addr().expect("bound");
+        std::thread::spawn(move || drop(runtime.block_on(deny(listener))));
+        let deadline = Deadline::after(Duration::from_secs(50));
+        let mut channel = Channel::connect(at, None, deadline).expect("a connection");
+        let error = types(&mut channel, &HeaderMap::new(), deadline).expect_err("it is denied");
+        assert_eq!(error.to_string(), "reflection fails with gRPC UNAUTHENTICATED: no token");
+    }
+
+    #[test]
+    fn no_syntax_makes_the_library_panic() {
+        for (syntax, is_known) in [("", true), ("editions", true), ("proto4", false)] {
+            let file = FileDescriptorProto { syntax: Some(syntax.into()), ..Default::default() };
+            let add = |file| DescriptorPool::new().add_file_descriptor_proto(file).is_ok();
+            assert_eq!(with_known_syntax(file).is_ok_and(add), is_known, "{syntax}");
+        }
+    }
 }
