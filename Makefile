@@ -11,7 +11,7 @@ FINDS := $(patsubst finds/%/find.json,%,$(wildcard finds/*/find.json))
 # The adapters whose systems `raftq get` downloads; some need micromamba.
 DOWNLOADED := consul nomad ovsdb rabbitmq seaweedfs vault
 # Those that it builds with Go or Maven: for make test-systems, and for make finds-newest.
-BUILT := etcd:v3.7 kafka
+BUILT := etcd:v3.7 kafka sofajraft
 NEWEST := etcd:v3.7 hashicorp:v1.7
 SCENARIOS := sanity clients restart partition slow flaky wan pause membership snapshot storm \
 	power disk clock pressure bridge watch workloads ids queue

@@ -1,6 +1,7 @@
 //! Adapters with the real program: the worked examples of `adapters/README.md` exactly as written
 //! there, the systems that raftq has adapters for, and drivers that end with raftq.
 
+mod sofajraft;
 mod trust;
 
 use nix::sys::signal::Signal;
