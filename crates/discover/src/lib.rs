@@ -9,6 +9,7 @@
 //! logs.rs           what a container, a pod or a systemd service has logged
 //! survey.rs         the clusters that seem to run on this host
 //! peer_ports.rs     their peer ports, by their connections
+//! kafka.rs          the controllers of Kafka, by their configuration
 //! listening.rs      which processes listen, and which members seem to be down
 //! disks.rs          their free space
 //! pinned.rs         the project, context and members that raftq works on
@@ -19,6 +20,7 @@
 
 pub mod disks;
 pub mod forward;
+mod kafka;
 pub mod kubernetes;
 pub mod listening;
 pub mod logs;

@@ -33,6 +33,11 @@ pub(super) fn find(all: &[Sockets], usual: u16) -> Vec<Option<u16>> {
     without_strangers(all, ports.collect())
 }
 
+/// The same if `listening` has nothing but the peer port.
+pub(super) fn known(all: &[Sockets]) -> Vec<Option<u16>> {
+    without_strangers(all, all.iter().map(|one| one.listening.first().copied()).collect())
+}
+
 /// The port at which most pairs of containers are connected that both listen there.
 pub(super) fn shared(all: &[Sockets]) -> Option<u16> {
     let mut pairs = BTreeMap::<u16, BTreeSet<(usize, usize)>>::new();

@@ -1,6 +1,7 @@
 //! The clusters that seem to run on this host: containers and pods with the program of a shipped
 //! adapter, and a peer port. No request is sent to any of them.
 
+use super::kafka;
 use super::kubernetes::Pod;
 use super::names;
 use super::peer_ports::{self, Sockets};
@@ -49,6 +50,15 @@ fn adapter_of(program: &str) -> Option<&'static str> {
 
 fn adapters_of(programs: &BTreeSet<String>) -> Vec<&'static str> {
     Vec::from_iter(programs.iter().filter_map(|it| adapter_of(it)).collect::<BTreeSet<_>>())
+}
+
+/// The adapters that fit a container, and the peer port of its controller of Kafka.
+fn adapters_in(one: &Container) -> (Vec<&'static str>, Option<u16>) {
+    let (mut all, controller) = (adapters_of(&one.programs()), kafka::controller_port(one));
+    // Brokers and tools have that name, too.
+    all.retain(|it| *it != kafka::ADAPTER);
+    all.extend(controller.and(Some(kafka::ADAPTER)));
+    (all, controller)
 }
 
 fn deployment(one: &Container) -> Option<Deployment> {
@@ -102,14 +112,17 @@ fn among(containers: Vec<Container>) -> Vec<Seen> {
     let usual: BTreeMap<_, _> = usual.collect();
     let (mut groups, mut all) = (Vec::<(_, Vec<_>)>::new(), Vec::new());
     for one in containers.into_iter().filter(Container::has_own_network) {
-        let adapters = adapters_of(&one.programs());
+        let (adapters, controller) = adapters_in(&one);
         // A container may run several systems, such as Nomad and a Consul agent.
         let taken = adapters.iter().flat_map(|it| usual[it].values().copied());
         let taken: BTreeSet<u16> = taken.collect();
         for adapter in adapters {
             let Some(&peer) = usual[adapter].get("peer") else { continue };
             let mut sockets = sockets(&one);
-            sockets.listening.retain(|port| *port == peer || !taken.contains(port));
+            sockets.listening.retain(|port| match adapter {
+                kafka::ADAPTER => Some(*port) == controller,
+                _ => *port == peer || !taken.contains(port),
+            });
             let (key, member) = ((adapter, peer, deployment(&one)), (one.clone(), sockets));
             match groups.iter_mut().find(|it| it.0 == key) {
                 Some((_, members)) => members.push(member),
@@ -117,9 +130,14 @@ fn among(containers: Vec<Container>) -> Vec<Seen> {
             }
         }
     }
+    // `--compose` takes the first, and Kafka mostly runs beside the cluster that is meant.
+    groups.sort_by_key(|((adapter, ..), _)| *adapter == kafka::ADAPTER);
     for ((adapter, peer, deployment), members) in groups {
         let (containers, sockets): (Vec<_>, Vec<_>) = members.into_iter().unzip();
-        let ports = peer_ports::find(&sockets, peer);
+        let ports = match adapter {
+            kafka::ADAPTER => peer_ports::known(&sockets),
+            _ => peer_ports::find(&sockets, peer),
+        };
         let is_unconnected =
             |i: &usize| ports[*i].is_none() && sockets[*i].listening.contains(&peer);
         let unconnected = (0..ports.len()).filter(is_unconnected);
@@ -165,16 +183,18 @@ pub fn adapter_for(deployment: &Deployment) -> Result<Option<&'static str>, Erro
 #[must_use]
 pub fn adapter_of_node(node: &Node) -> Option<&'static str> {
     let name = node.container()?;
-    let programs = match container::by_name(name).ok()? {
-        Some(one) => one.programs(),
-        None if name.contains('/') => Pod::named(name).ok()?.programs.into_iter().collect(),
+    let adapters = match container::by_name(name).ok()? {
+        Some(one) => adapters_in(&one).0,
+        None if name.contains('/') => {
+            adapters_of(&Pod::named(name).ok()?.programs.into_iter().collect())
+        }
         None => return None,
     };
     let has_port = |name: &&str| {
         let port = Adapter::load(name).ok().map(|adapter| adapter.ports()["peer"]);
         node.endpoints.iter().any(|at| Some(at.port) == port)
     };
-    match adapters_of(&programs)[..] {
+    match adapters[..] {
         [only] => Some(only),
         ref several => several.iter().copied().find(has_port),
     }

@@ -1,5 +1,5 @@
-//! A user's Compose projects of NATS, Consul, Vault and Nomad (`projects/`). raftq gets nothing but
-//! the credentials, and leaves the user's data as it was.
+//! A user's Compose projects of NATS, Consul, Vault, Nomad and Kafka (`projects/`). raftq gets
+//! nothing but the credentials, and leaves the user's data as it was.
 
 use super::{LIMIT, RAFTQ, ROOT, STEP, Scratch, sh, until, wait_for};
 use raftq_kernel::net::netns::NetNs;
@@ -243,6 +243,29 @@ fn vault_is_tested_in_kv_version_2_and_no_node_is_left_sealed() {
     project.sh("docker kill shop-node3-1");
     let said = project.raftq("cut", 5);
     assert!(said.contains("may take the majority") && !said.contains(" active"), "{said}");
+}
+
+#[test]
+fn the_active_controller_of_kafka_is_cut_among_its_brokers() {
+    let mut project = Project::prepare("kafka", "");
+    project.env += &project.sh(r#"
+        home=$(java -XshowSettings:properties -version 2>&1 | sed -n 's/.*java.home = //p')
+        settings=$(dirname "$(readlink -f "$home/conf/net.properties")")
+        echo "; export JAVA=$home JAVA_ETC=$settings JARS=${BINARY%/*}/lib""#);
+    project.start();
+    for node in NODES.into_iter().chain(["node4"]) {
+        let at = address(node);
+        until("its broker", || TcpStream::connect((&*at, 9093)).is_ok());
+    }
+    let probe = format!("./kafka-write.sh {RAFTQ}-kafka {}", NODES.map(address).join(" "));
+    until("a write", || project.sh(&format!("{probe} || echo down")).is_empty());
+    let said = project.raftq(&format!("cut --probe '{probe}'"), 0);
+    assert!(said.contains("3 nodes of kafka") && !said.contains("node4"), "{said}");
+    assert!(said.contains("the application was down for"), "{said}");
+    let cut = NODES.into_iter().find(|node| said.contains(&format!("cut: leader {node}")));
+    // Only a leader logs this.
+    let log = sh(&format!("docker logs shop-{}-1 2>&1", cut.expect(&said)));
+    assert!(log.contains("Did not receive fetch request from the majority"), "{said}");
 }
 
 #[test]

@@ -162,12 +162,19 @@ impl Container {
     /// The names of the programs in its network namespace.
     #[must_use]
     pub fn programs(&self) -> BTreeSet<String> {
+        self.processes().filter_map(name_of).collect()
+    }
+
+    /// The ID and the arguments of each process there.
+    #[must_use]
+    pub fn command_lines(&self) -> Vec<(u32, Vec<String>)> {
+        self.processes().map(|pid| (pid, args_of(pid))).collect()
+    }
+
+    fn processes(&self) -> impl Iterator<Item = u32> {
         let network = |pid: u32| netns::id_at(&netns::path_of_pid(pid));
         let own = network(self.pid);
-        raftq_common::process::all()
-            .filter(|pid| network(*pid) == own)
-            .filter_map(name_of)
-            .collect()
+        raftq_common::process::all().filter(move |pid| network(*pid) == own)
     }
 
     /// A file in its file system.
