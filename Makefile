@@ -38,13 +38,13 @@ need.mutants := bench-mutants
 need.etcd-mutants := bench-etcd-mutants
 need.stock := test-stock
 ALL_FINDS := finds test-busy bench-hunt bench-real
-need.go := $(ALL_FINDS) finds-newest find-etcd-first-start find-etcd-streams find-hashicorp-vote
-need.java := $(ALL_FINDS) $(need.labs) $(addprefix find-,$(filter kafka-% sofajraft-%,$(FINDS)))
+need.go := $(ALL_FINDS) test-healthy finds-newest find-etcd-first-start find-etcd-streams find-hashicorp-vote
+need.java := $(ALL_FINDS) test-healthy $(need.labs) $(addprefix find-,$(filter kafka-% sofajraft-%,$(FINDS)))
 
 goals = $(filter $1,$(MAKECMDGOALS))
 NEEDED := $(foreach group,$(GROUPS),$(if $(call goals,$(need.$(group))),$(group))) \
 	$(if $(call goals,$(ALL_FINDS)),$(FINDS:%=find-%),$(call goals,find-%)) \
-	$(if $(call goals,test-systems),$(BUILT:%=get-%)) $(if $(call goals,finds-newest),$(NEWEST:%=get-%)) \
+	$(if $(call goals,test-systems test-healthy),$(BUILT:%=get-%)) $(if $(call goals,finds-newest),$(NEWEST:%=get-%)) \
 	$(if $(call goals,test-systems test-steady test-healthy test-all bench-systems),$(DOWNLOADED:%=get-%))
 WITH_SETUP := $(sort $(foreach group,$(GROUPS),$(need.$(group))))
 
@@ -249,7 +249,7 @@ test-stock: $(if $(RAFTQ),,dist)
 		$(or $(RAFTQ),$(TARGET)/dist/raftq_*_amd64.deb) $(CASES)
 
 test-healthy: build
-	@tools/run.sh user $(TARGET)/release/raftq get $(DOWNLOADED)
+	@tools/run.sh user $(TARGET)/release/raftq get $(DOWNLOADED) $(BUILT)
 	@tools/run.sh root tools/experiments/healthy.py $(TARGET)/release/raftq $(TARGET)/healthy \
 		$(RUNS:%=--runs %) $(JOBS:%=--jobs %)
 
