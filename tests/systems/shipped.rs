@@ -107,6 +107,27 @@ fn rabbitmq_keeps_its_queue_through_the_loss_of_its_leader() {
 }
 
 #[test]
+fn kafka_keeps_its_writes_while_its_leader_is_replaced() {
+    let scenario = "\
+cluster: { adapter: 'ADAPTER' }
+load:
+  - { workload: WORKLOAD, clients: 2, keys: 1, rate: 20, timeout: 5s }
+  - { workload: ids, clients: 1, rate: 5, timeout: 5s }
+rules:
+  - { name: slow, from: leader, where: { message: append_entries }, do: { delay: 5ms }, for: 2s }
+  - { name: replace, node: leader, do: replace, at: 2s }
+settle: 2s
+";
+    let ran = run("kafka:small-log", "set", scenario);
+    for check in ["set", "ids", "durable", "recovers", "rejoins", "invariants"] {
+        assert_eq!(ran.check(check), "holds", "{check}\n{}", ran.said());
+    }
+    let elections = &ran.summary()["network"]["wire"]["elections"];
+    let is_successor = |it: &Value| it["leader"].is_string() && it["at_s"].as_f64() > Some(2.0);
+    assert!(list(elections).iter().any(is_successor), "{}", ran.said());
+}
+
+#[test]
 fn a_scenario_names_the_group_whose_leader_it_means() {
     let scenario = "cluster: { adapter: ADAPTER, group: _meta_ }\nload: { workload: WORKLOAD, \
                     rate: 20, timeout: 5s }\nrules: [{ name: slow, from: leader, do: { delay: 1ms \
