@@ -6,6 +6,7 @@ use super::paths::{Explains, NotFound};
 use super::request::{RequestSpec, Way};
 use super::response::RawResponse;
 use super::session::NodeSession;
+use super::transport::OTHER_PROTOCOL;
 use super::{Adapter, NodePlace};
 use crate::clock::Deadline;
 use crate::system::{Failure, Request};
@@ -85,7 +86,7 @@ impl Adapter {
 }
 
 impl NodeSession {
-    /// Makes the first request to a node. If it fails, finds out whether TLS is the cause.
+    /// Makes the first request to a node. If it fails, finds out whether TLS or gRPC is the cause.
     pub(super) fn ask_first(
         &mut self,
         ask: &RequestSpec,
@@ -105,6 +106,10 @@ impl NodeSession {
                 (true, false, _) if uses_http(at) => Refusal::NoTls,
                 // In TLS 1.3 the node may close the connection before raftq reads its alert.
                 (true, true, Err(Failure::Unknown(why))) => Refusal::ClientCertificate(why.clone()),
+                // Such a server may reset the connection before raftq reads a response.
+                (false, false, Err(_)) if uses_http2(at) && !uses_http(at) => {
+                    return Err(Failure::Unknown(OTHER_PROTOCOL.into()));
+                }
                 _ => return raw,
             };
             self.refuse(&refusal);
@@ -121,11 +126,20 @@ fn uses_tls(at: SocketAddr) -> bool {
 }
 
 fn uses_http(at: SocketAddr) -> bool {
+    response_start(at, b"HEAD / HTTP/1.0\r\n\r\n") == Some(*b"HTTP/")
+}
+
+/// Whether a server responds to the preface of HTTP/2 with its settings (RFC 9113, 3.4).
+fn uses_http2(at: SocketAddr) -> bool {
+    matches!(response_start(at, b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"), Some([0, _, _, 4, 0]))
+}
+
+fn response_start(at: SocketAddr, request: &[u8]) -> Option<[u8; 5]> {
     let mut start = [0; 5];
     let asked = TcpStream::connect_timeout(&at, STATUS_MAX).and_then(|mut stream| {
         stream.set_read_timeout(Some(STATUS_MAX))?;
-        stream.write_all(b"HEAD / HTTP/1.0\r\n\r\n")?;
+        stream.write_all(request)?;
         stream.read_exact(&mut start)
     });
-    asked.is_ok() && start == *b"HTTP/"
+    asked.is_ok().then_some(start)
 }

@@ -121,12 +121,21 @@ fn a_port_with_only_grpc_is_reported_with_the_option_for_another_one() {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a port");
     let port = listener.local_addr().expect("bound").port();
     std::thread::spawn(move || {
-        let (mut stream, _) = listener.accept().expect("a call");
-        asked(&mut stream);
-        stream.write_all(&EMPTY_SETTINGS).expect("a frame");
+        let (mut first, _) = listener.accept().expect("a call");
+        asked(&mut first);
+        first.write_all(&EMPTY_SETTINGS).expect("a frame");
+        // Later requests of HTTP/1.1 get only a reset.
+        for mut stream in listener.incoming().map_while(Result::ok) {
+            let mut start = [0; 24];
+            if stream.read(&mut start).is_ok_and(|len| start[..len].starts_with(b"PRI")) {
+                stream.write_all(&EMPTY_SETTINGS).expect("a frame");
+            }
+        }
     });
     let result = session(&etcd(""), port).call(&write(), LIMIT);
     assert!(is_unknown(&result) && format!("{result:?}").contains("--client-port"), "{result:?}");
+    let error = etcd("").members(&format!("http://127.0.0.1:{port}"), LIMIT).expect_err("a reset");
+    assert!(error.message.contains("--client-port"), "{error}");
 }
 
 #[test]

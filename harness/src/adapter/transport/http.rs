@@ -29,7 +29,7 @@ const STREAM_MAX_BYTES: u64 = 256 << 20;
 const REDIRECTS_MAX: usize = 3;
 
 /// The error for a running node whose response does not begin as one of HTTP/1.1.
-const OTHER_PROTOCOL: &str =
+pub(in crate::adapter) const OTHER_PROTOCOL: &str =
     "this port has no HTTP/1.1, perhaps only gRPC: pass the port for HTTP with --client-port";
 
 /// An HTTP call to make.

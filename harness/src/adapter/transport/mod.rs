@@ -34,6 +34,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub(super) use self::http::OTHER_PROTOCOL;
 pub(super) use driver::Drivers;
 
 /// The size limit of a response. A port that sends more belongs to another program.
