@@ -4,6 +4,7 @@
 # are late, so that the next two are full: 64 committed entries, and then some that are not.
 
 about: a deposed leader's late message, with two requests in flight
+find: { violates: [durable, linearizable, set, replicas], failed: 3 of 5 }
 cluster: { adapter: "hashicorp:v1.5:consul-timeouts", nodes: 5 }
 load:
   - { workload: register, clients: 4, keys: 4, rate: 20, timeout: 500ms }

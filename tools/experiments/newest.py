@@ -14,11 +14,7 @@ import sys
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-THERE, GONE, UNKNOWN = (
-    "Still in the newest release",
-    "Not seen in the newest release",
-    "Not run against the newest release",
-)
+THERE, UNKNOWN = "Still in the newest release", "Not confirmed in the newest release"
 
 
 def retest(raftq: str, directory: Path, out: Path, runs: int) -> bool:
@@ -40,9 +36,9 @@ def retest(raftq: str, directory: Path, out: Path, runs: int) -> bool:
 
 
 def write_tables(directories: list[Path]) -> None:
-    """Replaces the table under each of the three headings."""
+    """Replaces the table under each of the two headings."""
     head = "| find | bug | newest release | violated |\n| --- | --- | --- | --- |\n"
-    tables = dict.fromkeys((THERE, GONE, UNKNOWN), head)
+    tables = dict.fromkeys((THERE, UNKNOWN), head)
     for directory in directories:
         about = json.loads((directory / "find.json").read_text())
         name, release = directory.name, about["newest"]["release"]
@@ -50,7 +46,7 @@ def write_tables(directories: list[Path]) -> None:
         rate = about[part].get("violated")
         bug = (directory / "README.md").read_text().splitlines()[0].split(": ", 1)[1]
         cells = [f"[{name}](../finds/{name}/README.md)", bug, release, rate or "not run"]
-        heading = UNKNOWN if rate is None else GONE if rate.startswith("0 ") else THERE
+        heading = UNKNOWN if rate is None or rate.startswith("0 ") else THERE
         tables[heading] += f"| {' | '.join(cells)} |\n"
     page = ROOT / "docs/finds.md"
     text = page.read_text()
