@@ -1,14 +1,14 @@
 //! Requests to a running cluster: each has the user's credentials, and raftq logs in when a node
 //! asks for that. A password is sent only after that.
 
+use super::Inner;
 use super::connect::{Connection, LoginFields, NoToken, Refusal};
+use super::following::Following;
 use super::request::RequestSpec;
 use super::response::{RawResponse, text_of};
-use super::running::Following;
-use super::session::NodeSession;
+use super::session::{Issuers, NodeSession};
 use super::texts::{Expression, Template};
 use super::transport::{self, Arguments, Call, Destination};
-use super::{Adapter, Inner, NodePlace};
 use crate::Result;
 use crate::clock::Deadline;
 use crate::error::Context as _;
@@ -91,22 +91,7 @@ impl NodeSession {
     }
 }
 
-/// The other nodes of a cluster, for a node that gives no token itself.
-#[derive(Debug)]
-pub(super) struct Issuers {
-    adapter: Adapter,
-    nodes: Vec<NodePlace>,
-    own: usize,
-}
-
 impl Issuers {
-    /// `None` if the adapter does not use them.
-    pub(super) fn of(adapter: &Adapter, nodes: &[NodePlace], own: usize) -> Option<Arc<Self>> {
-        let login = adapter.inner.file.connect.login.as_ref()?;
-        let are_used = login.elsewhere.is_some() && !nodes[own].is_ours();
-        are_used.then(|| Arc::new(Self { adapter: adapter.clone(), nodes: nodes.to_vec(), own }))
-    }
-
     /// The first token or refusal. The order is random, so that a node that is cut off does not
     /// hold up every attempt.
     fn log_in(&self, login: &LoginFields) -> Option<Result<String, NoToken>> {

@@ -23,6 +23,7 @@
 //! log       the output of programs that may print secrets
 //! tls       certificates for https
 //! template  fills in names, keys and values, and evaluates expressions about responses
+//! following connections that follow a node to a new address
 //! url       parses the URLs of nodes
 //! request   how a request is written; transport: how it is made; request_id: its unique id
 //! protos    the methods and types of gRPC
@@ -47,6 +48,7 @@ mod check;
 mod connect;
 mod file;
 mod find;
+mod following;
 mod get;
 mod image;
 mod launch;
@@ -505,12 +507,12 @@ impl Adapter {
         if nodes[i].is_ours() {
             return Ok(Box::new(session::NodeSession::new(self, nodes, i)?));
         }
-        Ok(Box::new(running::Following::new(self, nodes, i, session::NodeSession::new)?))
+        Ok(Box::new(following::Following::new(self, nodes, i, session::NodeSession::new)?))
     }
 
     /// Creates a connection to node `i` for queries of its state.
     pub fn watch(&self, nodes: &[NodePlace], i: usize) -> Result<Box<dyn Watch>> {
-        Ok(Box::new(running::Following::new(self, nodes, i, steps::StatusWatch::new)?))
+        Ok(Box::new(following::Following::new(self, nodes, i, steps::StatusWatch::new)?))
     }
 }
 

@@ -1,7 +1,6 @@
 //! The requests of one client to one node, by any transport.
 
 use super::file::{ClientRequest, PlainRequest, ResponseRule};
-use super::login::Issuers;
 use super::request::{RequestSpec, Way};
 use super::response::{Interpretation, RawResponse, Unusable, mismatch};
 use super::transport::{self, Arguments, Call, Destination, Transport};
@@ -39,6 +38,23 @@ pub(super) struct NodeSession {
     pub(super) issuers: Option<Arc<Issuers>>,
     /// What the system promises for the last response, if the response has its own promise.
     promise: Option<Promise>,
+}
+
+/// The other nodes of a cluster, for a node that gives no token itself.
+#[derive(Debug)]
+pub(super) struct Issuers {
+    pub(super) adapter: Adapter,
+    pub(super) nodes: Vec<NodePlace>,
+    pub(super) own: usize,
+}
+
+impl Issuers {
+    /// `None` if the adapter does not use them.
+    fn of(adapter: &Adapter, nodes: &[NodePlace], own: usize) -> Option<Arc<Self>> {
+        let login = adapter.inner.file.connect.login.as_ref()?;
+        let are_used = login.elsewhere.is_some() && !nodes[own].is_ours();
+        are_used.then(|| Arc::new(Self { adapter: adapter.clone(), nodes: nodes.to_vec(), own }))
+    }
 }
 
 impl NodeSession {
