@@ -8,8 +8,8 @@ mod wire;
 pub use files::{adapter, capture, history, scenario};
 pub use tcp::tcp;
 pub use wire::{
-    embedded, etcd, fixed, gob, grpc, hashicorp, http, json, length, msgpack, nats, piece, resp,
-    tls, udp,
+    embedded, etcd, fixed, gob, grpc, hashicorp, http, json, kraft, length, msgpack, nats, piece,
+    resp, tls, udp,
 };
 
 use raftq_common::number::to_u32;
@@ -22,7 +22,7 @@ use raftq_kernel::queue::nfqueue;
 pub type Target = fn(&[u8]);
 
 /// All targets, with the names of their programs.
-pub const TARGETS: [(&str, Target); 22] = [
+pub const TARGETS: [(&str, Target); 23] = [
     ("rules", rules),
     ("scenario", scenario),
     ("adapter", adapter),
@@ -32,6 +32,7 @@ pub const TARGETS: [(&str, Target); 22] = [
     ("embedded", embedded),
     ("etcd", etcd),
     ("hashicorp", hashicorp),
+    ("kraft", kraft),
     ("nats", nats),
     ("json", json),
     ("msgpack", msgpack),

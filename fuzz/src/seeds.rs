@@ -22,12 +22,13 @@ const FILES: [(&str, &[&str], &[&str]); 5] = [
 ];
 
 /// The captures, with their protocol.
-const CAPTURES: [(&str, &str); 7] = [
+const CAPTURES: [(&str, &str); 8] = [
     ("embedded", "embedded"),
     ("embedded", "raftrs"),
     ("etcd", "etcd34"),
     ("etcd", "etcd35"),
     ("hashicorp", "hraft"),
+    ("kraft", "kafka44"),
     ("nats", "nats215"),
     ("nats", "nats29"),
 ];

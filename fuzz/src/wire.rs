@@ -23,6 +23,11 @@ pub fn hashicorp(data: &[u8]) {
     read(protocols::hashicorp::PROTOCOL, data);
 }
 
+/// The same for KRaft.
+pub fn kraft(data: &[u8]) {
+    read(protocols::kraft::PROTOCOL, data);
+}
+
 /// The same for NATS.
 pub fn nats(data: &[u8]) {
     read(protocols::nats::PROTOCOL, data);

@@ -5,7 +5,7 @@
 
 # Each node by its container, pod or unit, or by the address at which it listens for the others.
 cluster:
-  protocol: etcd                 # or hashicorp, nats, embedded; leave it out for other systems
+  protocol: etcd                 # or hashicorp, nats, kraft, embedded; leave it out for other systems
   nodes:
     n1: 10.77.0.1:2380
     n2: 10.77.0.2:2380

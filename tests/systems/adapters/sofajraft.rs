@@ -1,4 +1,4 @@
-//! The server on SOFAJRaft, whose leader adds only a node that runs already (`start_first`).
+//! The server on `SOFAJRaft`, whose leader adds only a node that runs already (`start_first`).
 
 use raftq_testkit::experiment::run_text;
 use std::fs;

@@ -180,6 +180,12 @@ impl Deposed {
                 continue;
             }
             late.answer = match seen.message.granted {
+                // A fetch from the same position shows that nothing was appended.
+                _ if context.quirks.followers_pull
+                    && seen.message.previous == late.append.message.previous =>
+                {
+                    AppendResult::Rejected(keep.arc())
+                }
                 // Terms only rise, so a rejection in a later term covers this append, too.
                 Some(false) if alone || term > late.term => AppendResult::Rejected(keep.arc()),
                 Some(true) if alone && term == late.term => {

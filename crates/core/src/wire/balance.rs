@@ -31,6 +31,8 @@ pub(super) const TLS: &str = "TLS";
 pub(super) const NO_SECRET: &str = "TLS, and no node has given away its secrets";
 pub(super) const UNLISTED: &str = "a process that is no node exchanges Raft messages with one";
 pub(super) const PROGRAM_WAITS: &str = "the decoder program finds no end of a message";
+pub(super) const UNKNOWN_VERSION: &str = "a request has a version that raftq does not know";
+pub(super) const UNKNOWN_API: &str = "a request has an API key that raftq does not know";
 const FURTHER: &str = "further links and causes";
 
 /// Whether bytes begin like a record of TLS.
@@ -85,6 +87,7 @@ impl Unread {
             NO_SECRET => "name their key log with --key-log, and turn off resumption in TLS 1.2",
             MISSING => "run again; on loopback, first run `ip link set lo mtu 65520`",
             TOO_MUCH | STOPPED | BEHIND | AFTER_RESET => "run again, with less load",
+            UNKNOWN_VERSION | UNKNOWN_API => "use a later raftq, or leave `protocol` out",
             _ => "`raftq decode` shows how a capture is read",
         }
     }

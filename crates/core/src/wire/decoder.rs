@@ -25,6 +25,7 @@
 //!    response will contain. State of one connection belongs in the decoder, and `lose` clears it.
 //! 9. **Do not allocate in steady state.** Keep buffers in the decoder, and reuse them.
 
+use super::change::Change;
 use super::fit::{Excerpt, Note, Tracker};
 use super::message::{Entry, Group, Kind, Member, Message};
 use super::recent::RecentEntries;
@@ -200,6 +201,8 @@ pub struct Shared {
     pub(super) misread: u64,
     /// Whether a process that is no node has opened the present connection.
     pub(super) is_of_stranger: bool,
+    /// The voters that the log has listed last, if others replicate it, too.
+    pub(super) voters: Option<Change>,
     /// Which of its paths and values were found.
     pub(super) fit: Tracker,
     /// The content of the latest entries.
@@ -224,6 +227,7 @@ impl Default for Shared {
             hand: 0,
             misread: 0,
             is_of_stranger: false,
+            voters: None,
             fit: Tracker::reserved(),
             unread: None,
             lists_entries: false,

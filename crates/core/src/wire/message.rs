@@ -312,7 +312,8 @@ pub struct Message {
     /// Its receiver.
     pub to: Option<Member>,
     /// Append: the position before its first entry. Vote and pre-vote requests: the last one in the
-    /// candidate's log. Snapshot: the last one that it covers.
+    /// candidate's log. Snapshot: the last one that it covers. A fetch: the last one in the
+    /// follower's log.
     pub previous: Option<Position>,
     /// Responses to appends, heartbeats and snapshots: their index, as the protocol defines it
     /// (etcd: the last that matches, or the one that was rejected).

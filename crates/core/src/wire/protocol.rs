@@ -108,6 +108,10 @@ pub struct Quirks {
     /// A candidate may ask for votes before it has stored its own, which it counts only after that.
     #[serde(skip_serializing_if = "is_zero")]
     pub stores_own_vote_late: bool,
+    /// Followers fetch entries, as in KRaft. A fetch is a response to an append, with the last
+    /// entry of its sender as `previous`. A heartbeat that refuses it orders a truncation.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub followers_pull: bool,
     /// The sizes of quorums, if they are not majorities.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub quorums: Option<Quorums>,
@@ -148,6 +152,7 @@ impl Quirks {
         has_follower_snapshots: false,
         has_async_storage: false,
         stores_own_vote_late: false,
+        followers_pull: false,
         quorums: None,
         unchecked: Invariants::NONE,
     };
@@ -171,6 +176,13 @@ impl Quirks {
     #[must_use]
     pub const fn vote_may_have_old_term(self) -> bool {
         self.append_response_has_entry_term
+    }
+
+    /// Whether a node may stand in a term whose leader it has followed. In KRaft a pre-vote has the
+    /// present term, and a node that has voted for itself is a candidate again after a restart.
+    #[must_use]
+    pub const fn stands_in_present_term(self) -> bool {
+        self.followers_pull
     }
 
     /// Whether followers get missing entries by messages that are not appends, as in NATS.

@@ -22,4 +22,5 @@ mod wire_described;
 mod wire_entries;
 mod wire_gaps;
 mod wire_golden;
+mod wire_kraft;
 mod wire_tls;

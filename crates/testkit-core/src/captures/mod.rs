@@ -36,6 +36,7 @@ pub const SYSTEMS: &[System] = &[
     System { prefix: "etcd35", protocol: protocols::etcd::PROTOCOL, port: 2380 },
     System { prefix: "embedded", protocol: protocols::embedded::PROTOCOL, port: 7000 },
     System { prefix: "hraft", protocol: protocols::hashicorp::PROTOCOL, port: 8300 },
+    System { prefix: "kafka", protocol: protocols::kraft::PROTOCOL, port: 9093 },
     System { prefix: "nats215", protocol: protocols::nats::PROTOCOL, port: 6222 },
     System { prefix: "nats29", protocol: protocols::nats::PROTOCOL, port: 6222 },
     System { prefix: "raftrs", protocol: protocols::embedded::PROTOCOL, port: 7000 },

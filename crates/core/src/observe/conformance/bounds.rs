@@ -108,6 +108,10 @@ pub(super) struct Progress {
     pub(super) base: Option<(Position, Arc<Seen>)>,
     /// The highest index that was delivered to it.
     pub(super) end: u64,
+    /// The same before it had left the leader's term.
+    pub(super) timely_end: u64,
+    /// Whether the leader has ordered it to truncate its log, without sending entries.
+    may_have_truncated: bool,
     /// Whether it may have got entries in a snapshot, or in another message that does not list
     /// them.
     pub(super) has_unlisted: bool,
@@ -148,6 +152,8 @@ pub(super) enum Credit {
     },
     /// A refusal to the leader of this term.
     Refusal(u64),
+    /// The leader of this term refuses a fetch, because the logs diverge.
+    Truncation(u64),
 }
 
 impl Leader {
@@ -286,7 +292,8 @@ impl Cluster {
         let commit = leader.filter(|it| !is_request || it.node == node).map_or(0, |it| it.commit);
         let committed = Position { index: commit.min(promise.entry.index), term: 0 };
         let has_reached = |leader: &Leader| {
-            leader.followers.get(&node).is_some_and(|it| it.base.is_some() || it.has_unlisted)
+            let progress = leader.followers.get(&node);
+            progress.is_some_and(|it| it.base.is_some() || it.has_unlisted || it.may_have_truncated)
         };
         // The leader of a candidate's own term comes after its request.
         let first = promise.term.saturating_add((!is_request).into());
@@ -332,6 +339,11 @@ impl Cluster {
                     }
                 }
             }
+            Credit::Truncation(term) => {
+                if let Some(progress) = self.progress(term, sent.to) {
+                    progress.may_have_truncated = true;
+                }
+            }
             Credit::Refusal(term) => {
                 if let Some(progress) = self.progress(term, sent.from) {
                     progress.refusal = Some(seen());
@@ -345,6 +357,8 @@ impl Cluster {
         let Some(progress) = self.progress(term, sent.to) else { return };
         if let Some((_, left)) = left.filter(|(later, _)| *later > term) {
             progress.outdated = Some([left, Arc::clone(&sent.seen)]);
+        } else {
+            progress.timely_end = progress.timely_end.max(end.unwrap_or(0));
         }
         let message = &sent.seen.message;
         progress.end = progress.end.max(end.unwrap_or(0));

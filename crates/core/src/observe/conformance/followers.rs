@@ -58,6 +58,24 @@ pub(super) fn response(cluster: &mut Cluster, sent: &Sent, judge: &mut Judge<'_,
     Credit::Copy { term, index: [matched, most].into_iter().flatten().fold(delivered, u64::min) }
 }
 
+/// A fetch shows the last entry of its sender. It acknowledges that entry to the leader of its
+/// term, unless the leader has another one there.
+pub(super) fn fetch(
+    cluster: &mut Cluster,
+    sent: &Sent,
+    judge: &mut Judge<'_, '_>,
+) -> Option<Credit> {
+    let last = sent.seen.message.previous?;
+    judge.check(cluster, Act::Fetches(last));
+    let (term, index) = (sent.term?, last.index);
+    cluster.leader(term).filter(|leader| leader.node == sent.to && index > 0)?;
+    let leaders = cluster.entry(term, index);
+    if last.term == term || last == leaders {
+        acknowledge(cluster, sent, Position { index, term }, judge);
+    }
+    (last == leaders || leaders.term == 0).then_some(Credit::Copy { term, index })
+}
+
 fn has_content(request: &Request) -> bool {
     let message = &request.seen.message;
     message.entries > 0 || message.kind == Kind::Snapshot

@@ -32,6 +32,11 @@ pub(super) fn request(
         return Credit::None;
     }
     retry(cluster, sent, term, judge);
+    if let (Kind::Append, Some(last)) = (message.kind, message.previous)
+        && judge.context.quirks.followers_pull
+    {
+        judge.check(cluster, Act::AcceptsFetch { term, last });
+    }
     let Some(leader) = cluster.leader_mut(term) else { return Credit::None };
     let mut shown = message.previous.into_iter().chain(entries.iter().map(|entry| entry.at));
     let committed = leader.commit;
@@ -63,6 +68,9 @@ pub(super) fn request(
             cluster.change_members(at, is_joint(sent));
         }
         quorums::append(cluster, sent, (end, entries));
+    }
+    if judge.context.quirks.followers_pull && message.granted == Some(false) {
+        return Credit::Truncation(term);
     }
     let is_unknown = end.is_none() && message.entries > 0;
     Credit::Request { term, end: if is_unknown { Some(u64::MAX) } else { end } }

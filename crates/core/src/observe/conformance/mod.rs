@@ -148,6 +148,9 @@ impl Conformance {
             () if self.is_on_several_hosts => Some("the order between hosts is unknown"),
             () if quirks.has_program => Some("a decoder program keeps no order"),
             () if !check.fits(quirks) => Some("followers catch up by other messages"),
+            () if quirks.followers_pull && invariant == Invariant::LeaderReacts => {
+                Some("followers fetch, and refuse no append")
+            }
             () => self.accusations.obstacle(check),
         }
     }
@@ -233,6 +236,9 @@ impl Conformance {
                 leaders::request(cluster, &sent, (end, &seen.entries), judge)
             }
             Kind::PreVoteResponse => Credit::None,
+            Kind::AppendResponse | Kind::SnapshotResponse if quirks.followers_pull => {
+                followers::fetch(cluster, &sent, judge).unwrap_or(Credit::None)
+            }
             _ => followers::response(cluster, &sent, judge),
         };
         cluster.adopt(&sent);

@@ -123,6 +123,11 @@ impl ClusterState {
             Kind::VoteRequest | Kind::PreVoteRequest => {
                 self.nodes[from].last = message.previous.or(self.nodes[from].last);
             }
+            Kind::AppendResponse if self.pairing.quirks.followers_pull => {
+                let commit = request.and_then(|it| it.seen.message.commit.min(message.index));
+                self.nodes[from].commit = self.nodes[from].commit.max(commit.unwrap_or(0));
+                self.nodes[from].last = message.previous;
+            }
             Kind::Append | Kind::Snapshot => self.append(seen, from),
             Kind::AppendResponse | Kind::SnapshotResponse if message.granted == Some(true) => {
                 self.confirm(seen, from, request);

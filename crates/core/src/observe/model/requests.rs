@@ -188,7 +188,7 @@ impl Counted {
 /// and index. Of requests that are alike it then takes the oldest, so no check relies on that.
 #[derive(Debug, Default)]
 pub(in crate::observe) struct Pairing {
-    quirks: Quirks,
+    pub(super) quirks: Quirks,
     count: u64,
     by_connection: OpenRequests,
     by_link: FxHashMap<(Group, NodeId, NodeId, Kind), VecDeque<Request>>,

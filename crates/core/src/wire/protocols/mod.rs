@@ -28,6 +28,7 @@ mod conf_change;
 pub mod embedded;
 pub mod etcd;
 pub mod hashicorp;
+pub mod kraft;
 pub(super) mod msgpack;
 pub mod nats;
 pub(super) mod protobuf;
@@ -40,7 +41,7 @@ use serde::{Serialize, Serializer};
 
 /// All protocols. Hints use the first as their example.
 pub const ALL: &[Protocol] =
-    &[etcd::PROTOCOL, embedded::PROTOCOL, hashicorp::PROTOCOL, nats::PROTOCOL];
+    &[etcd::PROTOCOL, embedded::PROTOCOL, hashicorp::PROTOCOL, nats::PROTOCOL, kraft::PROTOCOL];
 
 /// A protocol with which rules may use every condition, for rules whose adapter is not known yet.
 pub const MOST_GENERAL: Protocol = nats::PROTOCOL;

@@ -50,6 +50,9 @@ pub(super) fn up_to_date(facts: &Facts<'_>, act: Act<'_>, found: &mut Findings) 
 /// A node stands in the term after its own, so never in one in which it has followed a leader.
 pub(super) fn new_term(facts: &Facts<'_>, act: Act<'_>, found: &mut Findings) {
     let (Act::Stands, sent) = (act, facts.sent) else { return };
+    if facts.quirks.stands_in_present_term() {
+        return;
+    }
     // An unknown system may ask for pre-votes with its present term.
     let asked = sent.term.or(sent.seen.message.term.filter(|_| !facts.quirks.is_described));
     let incarnation = |seen: &Seen| facts.lives.place(seen).incarnation;

@@ -3,15 +3,23 @@
 use super::super::bounds::Cluster;
 use super::logs::entry_text;
 use super::{Act, Facts, Findings};
+use crate::observe::Seen;
 use crate::observe::variations::{Variation, may_precede_storage};
 use crate::packet::NodeId;
 use crate::wire::Position;
+use std::sync::Arc;
 
 /// A follower accepts nothing from a leader whose term it has left.
 pub(super) fn present_leader(facts: &Facts<'_>, act: Act<'_>, found: &mut Findings) {
-    let (Act::Accepts { term }, Facts { cluster, sent, .. }) = (act, facts) else { return };
+    let Facts { cluster, sent, .. } = facts;
+    let term = match act {
+        Act::Accepts { term } => Some(term),
+        Act::Fetches(last) => late_source(cluster, sent.from, last),
+        _ => return,
+    };
     found.tests += 1;
-    let progress = cluster.leader(term).and_then(|leader| leader.followers.get(&sent.from));
+    let Some((term, leader)) = term.and_then(|it| Some((it, cluster.leader(it)?))) else { return };
+    let progress = leader.followers.get(&sent.from);
     let Some([left, request]) = progress.and_then(|it| it.outdated.as_ref()) else { return };
     let is_certain = match facts.requests.first() {
         Some(first) => left.at < first.seen.at,
@@ -31,17 +39,64 @@ pub(super) fn present_leader(facts: &Facts<'_>, act: Act<'_>, found: &mut Findin
             left.message.term.unwrap_or_default(),
             facts.names.time(left.at),
             facts.time(),
-            facts.receiver(),
+            facts.names.node(leader.node),
         );
         found.accuse(facts.key(term), [left, request], said).hint =
             Variation::AsyncStorage.hint(may_be_lost, facts.quirks);
     }
 }
 
+/// The term of a leader that has sent a node an entry, if each one did so only after the node had
+/// left its term.
+fn late_source(cluster: &Cluster, node: NodeId, entry: Position) -> Option<u64> {
+    cluster.leader(entry.term).filter(|it| it.node != node && entry.term > cluster.unwatched)?;
+    let mut source = None;
+    for (term, leader) in cluster.leaders().rev().take_while(|it| it.0 >= entry.term) {
+        match leader.followers.get(&node) {
+            Some(it) if it.has_unlisted || it.timely_end >= entry.index => return None,
+            Some(it) if it.end >= entry.index => source = Some(term),
+            _ => {}
+        }
+    }
+    source
+}
+
+/// Entries are appended only to a log that matches the leader's.
+pub(super) fn matching(facts: &Facts<'_>, act: Act<'_>, found: &mut Findings) {
+    match act {
+        Act::AcceptsBehind { term, base } => has_base(facts, term, base, found),
+        Act::AcceptsFetch { term, last } => has_last(facts, term, last, found),
+        _ => {}
+    }
+}
+
+/// Where followers fetch, the leader compares the logs.
+fn has_last(facts: &Facts<'_>, term: u64, last: Position, found: &mut Findings) {
+    let own = facts.cluster.entry(term, last.index);
+    found.tests += u32::from(own.term > 0);
+    if own.term > 0 && own != last {
+        let said = format!(
+            "{}, leader of term {term}, accepted at {} a fetch of {} behind index {}, although its \
+             own entry there is of term {}",
+            facts.sender(),
+            facts.time(),
+            facts.receiver(),
+            entry_text(last),
+            own.term,
+        );
+        let election = facts.cluster.candidate(term, facts.sent.from);
+        found.accuse(facts.key(term), election.map(|it| &it.request), said);
+    }
+}
+
 /// A follower that accepts anything has the entry before all that its leader has sent it. It can
 /// have that only from an earlier leader.
-pub(super) fn matching(facts: &Facts<'_>, act: Act<'_>, found: &mut Findings) {
-    let Act::AcceptsBehind { term, base: (base, request) } = act else { return };
+fn has_base(
+    facts: &Facts<'_>,
+    term: u64,
+    (base, request): &(Position, Arc<Seen>),
+    found: &mut Findings,
+) {
     let Facts { cluster, sent, .. } = facts;
     let has_own_log = facts.lives.place(&sent.seen).life == Some(0)
         && !facts.is_damaged()

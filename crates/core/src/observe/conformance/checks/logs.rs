@@ -38,8 +38,11 @@ pub(super) fn entry_text(Position { index, term }: Position) -> String {
 pub(super) fn keeps_entries(facts: &Facts<'_>, act: Act<'_>, found: &mut Findings) {
     match act {
         Act::Stands => {
-            facts.sent.seen.message.previous.into_iter().for_each(|it| stands(facts, it, found));
+            if let Some(last) = facts.sent.seen.message.previous {
+                shows_last(facts, "stood for election", last, found);
+            }
         }
+        Act::Fetches(last) => shows_last(facts, "fetched", last, found),
         Act::ShowsEnd(last) => {
             let what = || format!("responded with a log that ends at {last}");
             compare(facts, |kept, _| last < kept.index, what, found);
@@ -60,13 +63,13 @@ pub(super) fn keeps_entries(facts: &Facts<'_>, act: Act<'_>, found: &mut Finding
     }
 }
 
-/// A candidate shows the last entry of its log.
-fn stands(facts: &Facts<'_>, last: Position, found: &mut Findings) {
+/// A node shows the last entry of its log.
+fn shows_last(facts: &Facts<'_>, verb: &str, last: Position, found: &mut Findings) {
     // An entry of a later term shows a leader that may have removed others.
     let is_shorter = |kept: Position, promise: &Promise| {
         last.term < kept.term || (last.index < kept.index && last.term <= promise.term)
     };
-    let what = || format!("stood for election with a log that ends at {}", entry_text(last));
+    let what = || format!("{verb} with a log that ends at {}", entry_text(last));
     compare(facts, is_shorter, what, found);
     let elected = facts.cluster.leader(last.term).and_then(|leader| {
         Some((leader.elected_with?, facts.cluster.candidate(last.term, leader.node)?))

@@ -99,6 +99,10 @@ pub(super) enum Act<'a> {
     Retries { term: u64, refusal: &'a Arc<Seen>, first: &'a Arc<Seen>, times: u32 },
     /// It responds with the last index of its log.
     ShowsEnd(u64),
+    /// It asks for the entries after this last one of its log.
+    Fetches(Position),
+    /// As the leader, it continues a log that has this last entry.
+    AcceptsFetch { term: u64, last: Position },
     /// It accepts a request.
     Accepts { term: u64 },
     /// It accepts for the first time, and no append began before this one.
