@@ -13,6 +13,7 @@ DOWNLOADED := consul nomad ovsdb rabbitmq seaweedfs vault
 # Those that it builds with Go or Maven: for make test-systems, and for make finds-newest.
 BUILT := etcd:v3.7 kafka sofajraft
 NEWEST := etcd:v3.7 hashicorp:v1.7
+ALL_BUILT := $(sort $(BUILT) $(NEWEST) etcd:v3.6 kafka:v4.0 sofajraft:v1.4.0)
 SCENARIOS := sanity clients restart partition slow flaky wan pause membership snapshot storm \
 	power disk clock pressure bridge watch workloads ids queue
 
@@ -44,6 +45,7 @@ need.java := $(ALL_FINDS) test-healthy $(need.labs) $(addprefix find-,$(filter k
 goals = $(filter $1,$(MAKECMDGOALS))
 NEEDED := $(foreach group,$(GROUPS),$(if $(call goals,$(need.$(group))),$(group))) \
 	$(if $(call goals,$(ALL_FINDS)),$(FINDS:%=find-%),$(call goals,find-%)) \
+	$(if $(call goals,test-busy),$(ALL_BUILT:%=get-%)) \
 	$(if $(call goals,test-systems test-healthy),$(BUILT:%=get-%)) $(if $(call goals,finds-newest),$(NEWEST:%=get-%)) \
 	$(if $(call goals,test-systems test-steady test-healthy test-all bench-systems),$(DOWNLOADED:%=get-%))
 WITH_SETUP := $(sort $(foreach group,$(GROUPS),$(need.$(group))))
@@ -254,6 +256,7 @@ test-healthy: build
 		$(RUNS:%=--runs %) $(JOBS:%=--jobs %)
 
 test-busy: build
+	@tools/run.sh user $(TARGET)/release/raftq get $(ALL_BUILT)
 	@finds/get.sh $(FINDS)
 	@tools/run.sh root tools/experiments/watched.py $(TARGET)/release/raftq \
 		$(TARGET)/busy $(or $(RUNS),200)

@@ -35,7 +35,7 @@ RULES = {
 WORKLOADS = {"rabbitmq": "queue", "seaweedfs": "ids"}
 
 # These need all CPUs to start, so they run alone, and only with the first two faults.
-HEAVY = {"rabbitmq"}
+HEAVY = {"kafka", "rabbitmq"}
 
 # The systems of healthy_nodes.py. A rule file can name only a built-in protocol.
 BUILT_IN = ["embedded", "etcd", "hashicorp", "nats"]
