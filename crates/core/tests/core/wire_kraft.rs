@@ -116,8 +116,12 @@ fn alter(record: &mut Record, invariant: Invariant) {
         Invariant::AcceptsMatch => {
             record.last(Kind::Append).message.previous.as_mut().expect("a position").term -= 1;
         }
-        Invariant::KeepsEntries => shorten(record.fetch_after_restart(), 5),
-        Invariant::OneChange => record.last_appends().for_each(|it| it.commit = Some(1)),
+        Invariant::KeepsEntries => shorten(record.fetch_after_restart(), 20),
+        Invariant::OneChange => {
+            for kind in [Kind::Append, Kind::Snapshot] {
+                record.all(kind).for_each(|it| it.message.commit = Some(1));
+            }
+        }
         Invariant::LeaderReacts => unreachable!("followers refuse no append"),
     }
 }

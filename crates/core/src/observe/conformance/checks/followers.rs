@@ -53,7 +53,7 @@ fn late_source(cluster: &Cluster, node: NodeId, entry: Position) -> Option<u64> 
     let mut source = None;
     for (term, leader) in cluster.leaders().rev().take_while(|it| it.0 >= entry.term) {
         match leader.followers.get(&node) {
-            Some(it) if it.has_unlisted || it.timely_end >= entry.index => return None,
+            Some(it) if it.timely_end >= entry.index => return None,
             Some(it) if it.end >= entry.index => source = Some(term),
             _ => {}
         }
