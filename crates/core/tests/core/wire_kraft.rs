@@ -167,6 +167,16 @@ fn a_restarted_follower_may_stand_in_its_term() {
     }
 }
 
+/// In the first term, both followers update their versions.
+#[test]
+fn the_same_voters_again_are_no_change() {
+    let mut record = Record::read();
+    for append in record.all(Kind::Append).filter(|it| it.message.term == Some(1)) {
+        append.message.commit = Some(1);
+    }
+    assert!(!is_violated(&record, Invariant::OneChange));
+}
+
 /// The model must not conclude anything from what a gap hides.
 #[test]
 fn no_gap_causes_an_alarm() {

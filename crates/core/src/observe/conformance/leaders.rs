@@ -4,6 +4,7 @@ use super::bounds::{Cluster, Credit, Promise};
 use super::checks::Act;
 use super::voters::may_be_unsent;
 use super::{Judge, Sent, elections, quorums};
+use crate::observe::Seen;
 use crate::wire::change::Form;
 use crate::wire::{Entry, Kind, Position, Quirks};
 use std::sync::Arc;
@@ -150,10 +151,20 @@ fn change_members(cluster: &mut Cluster, sent: &Sent, entry: Position, judge: &m
         return;
     };
     let before = leader.change.replace((entry.index, Arc::clone(&sent.seen)));
+    let before = before.filter(|(index, earlier)| {
+        !(judge.context.quirks.followers_pull && has_same_voters(earlier, *index, &sent.seen))
+    });
     let commit = sent.seen.message.commit.map(|commit| commit.max(leader.commit));
     if let Some((before, commit)) = before.as_ref().zip(commit) {
         judge.check(cluster, Act::ChangesMembers { entry, before, commit });
     }
+}
+
+/// Whether a message only repeats the voters that an earlier one has at an index. KRaft does so to
+/// update their endpoints, and may not wait for a commit.
+fn has_same_voters(earlier: &Seen, index: u64, later: &Seen) -> bool {
+    let [then, now] = [earlier, later].map(|seen| seen.message.member_changes);
+    then.indexes().last() == Some(index) && then.last().is_some() && then.last() == now.last()
 }
 
 /// Counts the appends with which a leader responds to refusals.

@@ -67,7 +67,10 @@ impl Batch {
                 (_, LEADER_CHANGE) => *voters = voters_of_leader(value),
                 (_, VOTERS) => {
                     *voters = new_voters(value);
-                    changes.push(entry.at.index, *voters);
+                    // `UpdateRaftVoter` writes the same voters with other endpoints or versions.
+                    if voters.is_none() || *voters != changes.last() {
+                        changes.push(entry.at.index, *voters);
+                    }
                 }
                 _ => {}
             }

@@ -165,3 +165,11 @@ fn only_one_response_can_belong_to_the_time_before_reading() {
     let wanted = [Unframed::NoRaft, Unframed::NoRaft, Unframed::Unknown];
     assert_eq!(parts.map(|part| decoder.classify(Way::Back, part)), wanted);
 }
+
+#[test]
+fn a_record_that_repeats_the_voters_is_no_change() {
+    let record = |id| [&[82, 0, 0, 0, 8, 0, 0, 0, 6, 62, 0, 0, 2][..], &int(id), &[0; 25]].concat();
+    let records = batch(10, 3, 0x20, &[1, 1, 2].map(record).concat());
+    let append = call(&fetch(17), &fetched(0, &records, &[LEADER])).0[1];
+    assert_eq!(append.member_changes.indexes().collect::<Vec<_>>(), [11, 13]);
+}
