@@ -1,7 +1,7 @@
 //! Turns the frames of one connection into Raft messages, by a description.
 
 use super::Description;
-use super::frames::{Frame, Interpreter};
+use super::frames::{Frame, Interpreter, Order};
 use super::mapping::{Case, Mapping, PartSize, Reading, Scope, Target};
 use super::path::{Context, Root};
 use super::step::Step;
@@ -162,7 +162,8 @@ impl Mapper {
         let count = fields.iter_mut().zip(&mut children).map(|(place, it)| *place = it).count();
         context.fields = (count < LISTED_MAX).then_some(&fields[..count]);
         let id = scope.id.as_ref().and_then(|id| id.get(&context).identity());
-        let place = self.frames.filter(|_| scope.is_in_order).map(|all| all[frame.way.index()]);
+        let is_in_order = scope.is_in_order && frame.order == Order::Next;
+        let place = self.frames.filter(|_| is_in_order).map(|all| all[frame.way.index()]);
         let key = id.map(Key::Id).or(frame.exchange.or(place).map(Key::Exchange));
         let selected = match &scope.selector {
             Some(selector) => selector.get(&context),
@@ -340,7 +341,11 @@ impl Interpreter for Mapper {
     }
 
     fn read(&mut self, frame: &Frame<'_>, shared: &mut Shared, emit: Emit<'_>) -> Option<u64> {
-        self.frames.iter_mut().for_each(|all| all[frame.way.index()] += 1);
+        match frame.order {
+            Order::Next => self.frames.iter_mut().for_each(|all| all[frame.way.index()] += 1),
+            Order::Lost if self.description.has_order => self.frames = None,
+            Order::Lost | Order::Outside => {}
+        }
         if shared.is_of_stranger {
             // A client need not follow the description. Messages of Raft show a forgotten member.
             return self.frame(frame, None, &mut |found| match found {
@@ -349,7 +354,8 @@ impl Interpreter for Mapper {
             });
         }
         if self.frames.is_none() && self.description.has_order && frame.is_response {
-            shared.unread("`id: $order` needs a connection from its first byte");
+            shared
+                .unread("`id: $order` needs a connection from its first byte, and no subscription");
         }
         let Shared { fit, misread, explanations, recent, .. } = &mut *shared;
         let (fit, mut has_entries) = (&*fit, false);

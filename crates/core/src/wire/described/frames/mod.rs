@@ -80,6 +80,17 @@ impl Framing {
     }
 }
 
+/// How a frame counts where responses are paired with requests by their order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Order {
+    /// It is the next request or response.
+    Next,
+    /// It is no response, and gets none.
+    Outside,
+    /// It replaces an unknown number of responses.
+    Lost,
+}
+
 /// One frame.
 #[derive(Clone, Copy, Debug)]
 pub struct Frame<'a> {
@@ -91,6 +102,8 @@ pub struct Frame<'a> {
     pub call: usize,
     /// What it has in common with its request or response, in HTTP and gRPC.
     pub exchange: Option<u64>,
+    /// How it counts for `id: $order`.
+    pub order: Order,
     /// Its header and its body.
     pub bytes: &'a [u8],
     /// The length of the header.
@@ -109,6 +122,7 @@ impl<'a> Frame<'a> {
             is_response,
             call: 0,
             exchange: None,
+            order: Order::Next,
             bytes,
             header: 0,
             is_cut: false,

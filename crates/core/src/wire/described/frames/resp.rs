@@ -2,13 +2,15 @@
 //! line has its words, and anything else is the only item. An error keeps its `-`.
 //!
 //! A type of RESP 3 is read as what Redis sends for it in RESP 2, so one description fits both.
-//! Pushes and attributes have no such form, and are not read.
+//! Attributes are left out. A push begins with its name and responds to nothing, so it is read as a
+//! request of the end that sends it.
 
 use super::buffer::Buffer;
-use super::{Frame, Interpreter, TLS, is_tls};
+use super::{Frame, Interpreter, Order, TLS, is_tls};
 use crate::wire::decoder::{Connection, Decoder, Emit, Shared, Step, Way};
 use crate::wire::described::value::Value;
 use raftq_common::number::to_u32;
+use rmp::decode::{read_array_len, read_bin_len};
 use rmp::encode as msgpack;
 
 /// Limit of a line, which is that of Redis.
@@ -26,10 +28,13 @@ struct Converter {
     out: Buffer,
     /// The items that are still to come, in all arrays.
     ahead: u64,
+    /// The items that are still to come in attributes.
+    ignored: u64,
+    is_push: bool,
     /// The bytes of a bulk string that are still to come before its line break.
     bulk: Option<usize>,
-    /// How many of them are its format.
-    format: usize,
+    /// How many of them are left out: its format, or all of them in an attribute.
+    skipped: usize,
     /// The bytes of the next line that have no line break.
     searched: usize,
 }
@@ -39,8 +44,8 @@ impl Converter {
     fn next(&mut self, bytes: &[u8]) -> Result<usize, Step> {
         if let Some(left @ 1..) = &mut self.bulk {
             let len = bytes.len().min(*left);
-            self.out.push(&bytes[self.format.min(len)..len]);
-            self.format = self.format.saturating_sub(len);
+            self.out.push(&bytes[self.skipped.min(len)..len]);
+            self.skipped = self.skipped.saturating_sub(len);
             *left -= len;
             return Ok(len);
         }
@@ -60,9 +65,24 @@ impl Converter {
     }
 
     fn line(&mut self, line: &[u8]) -> Option<()> {
-        let (out, is_first) = (&mut self.out, self.ahead == 0);
-        self.ahead = self.ahead.saturating_sub(1);
+        // An attribute comes before an item, and is none itself.
+        if let Some(pairs) = line.strip_prefix(b"|") {
+            let pairs = u32::try_from(Value::Text(pairs).integer()?).ok()?;
+            self.ignored = self.ignored.checked_add(2 * u64::from(pairs))?;
+            return Some(());
+        }
+        let (is_ignored, mut discarded) = (self.ignored > 0, Buffer::default());
+        let (out, ahead) = if is_ignored {
+            (&mut discarded, &mut self.ignored)
+        } else {
+            (&mut self.out, &mut self.ahead)
+        };
+        let is_first = *ahead == 0;
+        *ahead = ahead.saturating_sub(1);
         let Some((&marker, rest)) = line.split_first() else { return is_first.then_some(()) };
+        if is_first {
+            self.is_push = marker == b'>';
+        }
         if is_first && matches!(marker, b'$' | b':' | b'_' | b'#' | b',' | b'(' | b'=' | b'!') {
             _ = msgpack::write_array_len(out, 1);
         }
@@ -75,10 +95,10 @@ impl Converter {
                 _ = msgpack::write_sint(out, (rest == b"t").into());
             }
             (b',' | b'(', _) => _ = msgpack::write_bin(out, rest),
-            (b'*' | b'~' | b'%', count) => {
+            (b'*' | b'~' | b'%' | b'>', count) if is_first || marker != b'>' => {
                 let each = if marker == b'%' { 2 } else { 1 };
                 let count = u32::try_from(count?).ok()?.checked_mul(each)?;
-                self.ahead = self.ahead.checked_add(count.into())?;
+                *ahead = ahead.checked_add(count.into())?;
                 _ = msgpack::write_array_len(out, count);
             }
             (b'$' | b'=' | b'!', len) => {
@@ -86,7 +106,8 @@ impl Converter {
                 let format = if marker == b'=' { FORMAT_LEN } else { 0 };
                 let sign: &[u8] = if marker == b'!' { b"-" } else { b"" };
                 let kept = len.checked_sub(format)?.checked_add(to_u32(sign.len()))?;
-                (self.bulk, self.format) = (Some(len as usize), format as usize);
+                let skipped = if is_ignored { len } else { format };
+                (self.bulk, self.skipped) = (Some(len as usize), skipped as usize);
                 _ = msgpack::write_bin_len(out, kept);
                 out.push(sign);
             }
@@ -104,9 +125,18 @@ impl Converter {
     /// The value, if it is complete.
     fn frame(&self, way: Way, dialler: Option<Way>) -> Option<Frame<'_>> {
         let (bytes, is_cut) = (self.out.bytes(), self.out.is_cut());
-        let frame = Frame { is_cut, ..Frame::plain(way, dialler == Some(way.other()), bytes) };
+        let is_response = !self.is_push && dialler == Some(way.other());
+        let order = if self.is_push { order_of_push(bytes) } else { Order::Next };
+        let frame = Frame { order, is_cut, ..Frame::plain(way, is_response, bytes) };
         (self.ahead == 0 && self.bulk.is_none() && (is_cut || !bytes.is_empty())).then_some(frame)
     }
+}
+
+/// `SUBSCRIBE` and similar commands get a push for each channel instead of a response.
+fn order_of_push(mut list: &[u8]) -> Order {
+    let len = read_array_len(&mut list).and_then(|_| read_bin_len(&mut list));
+    let name = len.ok().and_then(|len| list.get(..len as usize));
+    if name.is_some_and(|it| it.ends_with(b"subscribe")) { Order::Lost } else { Order::Outside }
 }
 
 #[derive(Debug)]
@@ -141,7 +171,7 @@ impl<I: Interpreter> Decoder for Resp<I> {
 
     fn lose(&mut self, way: Way) {
         let own = &mut self.directions[way.index()];
-        (own.ahead, own.bulk, own.searched) = (0, None, 0);
+        (own.ahead, own.ignored, own.bulk, own.searched) = (0, 0, None, 0);
         own.out.clear();
     }
 
@@ -189,11 +219,18 @@ mod tests {
             ("(12", "$2 12"),
             ("=6 txt:ab", "$2 ab"),
             ("!3 ERR", "-ERR"),
+            (">2 +message :1", "*2 +message :1"),
+            ("|1 +a $2 bc $1 d", "$1 d"),
+            ("|0 +OK", "+OK"),
+            ("*2 :1 |1 +a *2 |1 +b _ :8 !1 x :2", "*2 :1 :2"),
             ("%2 +term :7 +log ~2 #f _", "*4 +term :7 +log *2 :0 $-1"),
         ] {
             assert_eq!(convert(new).expect(new), convert(old).expect(old), "{new}");
         }
-        for unread in [">1 :1", "|1 +a :1 :2", "#x", "_x", "=2 ab", "%1 :1", "%4294967295", "$?"] {
+        for incomplete in ["|1 +a :1", "*1 |1 +a :1", ">2 :1"] {
+            assert_eq!(convert(incomplete), None, "{incomplete}");
+        }
+        for unread in ["*1 >1 :1", "|-1 :2", "#x", "_x", "=2 ab", "%1 :1", "%4294967295", "$?"] {
             assert_eq!(convert(unread), None, "{unread}");
         }
     }
