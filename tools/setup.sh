@@ -14,6 +14,7 @@
 #              downloaded), ssh with a server that is not started, linters, the clients' packages
 #   labs       dev, Docker and Kubernetes
 #   get-NAME   only lists a system that `raftq get` is going to download after the build
+#   sid        only lists what `make finds-newest` is going to unpack from Debian's sid
 #   bare, bench, dist, find-NAME, fuzz, mutants, etcd-mutants, stock: for the targets with these words
 set -eu
 cd "$(dirname "$0")/.."
@@ -53,7 +54,7 @@ wanted() {
             programs="$programs rpm:rpmbuild mmdebstrap:mmdebstrap umoci:umoci jq:jq xz-utils:xz"
             programs="$programs gcc-aarch64-linux-gnu:aarch64-linux-gnu-gcc"
             ;;
-        --list | cargo | etcd | go | labs | get-* | find-* | fuzz | mutants | etcd-mutants) ;;
+        --list | cargo | etcd | go | labs | sid | get-* | find-* | fuzz | mutants | etcd-mutants) ;;
         *) die "setup: there is no group \`$group\`; the top of tools/setup.sh lists them." ;;
         esac
     done
@@ -150,6 +151,7 @@ plan_later_downloads() {
         case $group in
         find-*) finds/get.sh "${group#find-}" ;;
         get-*) plan_get "${group#get-}" ;;
+        sid) finds/unpack-sid.sh ;;
         mutants) bench/mutants/build.sh ;;
         etcd-mutants) bench/mutants/etcd/build.sh ;;
         fuzz)
