@@ -288,7 +288,8 @@ impl<'t> Checker<'t> {
                 && ask.driver.is_none()
                 && !matches!(
                     path[..],
-                    [.., "status" | "public_status" | "members" | "configuration" | "free_space"]
+                    [.., "status" | "members" | "configuration" | "free_space"]
+                        | ["running", "public_status" | "public_members"]
                         | ["connect", ..]
                 )
             {

@@ -406,6 +406,7 @@ impl AdapterFile {
         let RunningFields {
             status,
             public_status,
+            public_members,
             store,
             stays_down,
             loses_data,
@@ -418,6 +419,7 @@ impl AdapterFile {
         let single = [
             (path(&["running", "status"]), status.as_ref().map(|it| &it.ask)),
             (path(&["running", "public_status"]), public_status.as_ref().map(|it| &it.ask)),
+            (path(&["running", "public_members"]), public_members.as_ref().map(|it| &it.ask)),
             (path(&["running", "store", "status"]), store.status.as_ref().map(|it| &it.ask)),
             (path(&["running", "store", "cleanup"]), store.cleanup.as_ref().map(|it| &it.ask)),
             (path(&["running", "stays_down", "unless"]), comes_back),

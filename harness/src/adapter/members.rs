@@ -2,11 +2,12 @@
 //! for a cluster that raftq did not start.
 
 use super::file::MembersFields;
-use super::response::{excerpt, text_of};
+use super::response::{RawResponse, excerpt, text_of};
 use super::session::NodeSession;
 use super::texts::Expression;
 use super::url::Endpoint;
 use super::{Adapter, NodePlace, bracketed};
+use crate::clock::Deadline;
 use crate::error::Context as _;
 use crate::system::Failure;
 use crate::{Error, Result};
@@ -93,7 +94,11 @@ impl Adapter {
         let mut session = NodeSession::new(self, &[place_at(url, url, None)?], 0)?;
         (session.node.base, session.node.alias) = (at.clone(), None);
         let answer = session.ask_first(&fields.ask, &known, limit);
-        session.refusal.map_or(Ok(()), Err)?;
+        let refusal = session.refusal.take();
+        let (fields, answer) = match session.public_members(self, &known, limit) {
+            Some((public, raw)) => (public, Ok(raw)),
+            None => refusal.map_or(Ok((fields, answer)), Err)?,
+        };
         let raw = answer.map_err(|silent| {
             let (Failure::NotDone(why) | Failure::Unknown(why)) = silent;
             Error::new(format!("{at}: {why}"))
@@ -144,6 +149,32 @@ impl Adapter {
             }
         }
         Ok(members.into_values().collect())
+    }
+}
+
+impl NodeSession {
+    /// `running.public_members` and its response, if the last request was denied. That list may come
+    /// from another port, so it could be of another cluster, and TLS would not cover it.
+    pub(super) fn public_members<'a>(
+        &mut self,
+        adapter: &'a Adapter,
+        known: &Value,
+        limit: Duration,
+    ) -> Option<(&'a MembersFields, RawResponse)> {
+        let applies = self.was_denied && !self.node.base.starts_with("https:");
+        let public = adapter.inner.file.running.public_members.as_ref().filter(|_| applies)?;
+        let deadline = Deadline::after(limit);
+        let own = self.public_status(limit).ok()?.member?;
+        let raw = self.send(&public.ask, &[], known, deadline.left()).ok()?;
+        let response = raw.context(known);
+        let evaluate = |it: &Expression, context: &Value| {
+            adapter.inner.templates.evaluate_part(&it.0, context).0.ok()
+        };
+        let id = |member: Value| {
+            text_of(&evaluate(public.id.as_ref()?, &context! { member, ..response.clone() })?)
+        };
+        let mut ids = evaluate(&public.list, &response)?.try_iter().ok()?.filter_map(id);
+        ids.any(|id| id == own).then_some((public, raw))
     }
 }
 

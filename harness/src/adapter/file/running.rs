@@ -1,6 +1,6 @@
 //! The section `running` of an adapter file.
 
-use super::{PlainRequest, StatusFields, Step};
+use super::{MembersFields, PlainRequest, StatusFields, Step};
 use crate::adapter::request::RequestSpec;
 use crate::adapter::texts::Expression;
 use schemars::JsonSchema;
@@ -14,6 +14,9 @@ pub(in crate::adapter) struct RunningFields {
     /// Replaces the status at a node that denies it, or at which raftq cannot log in. It has to
     /// report the same IDs.
     pub(in crate::adapter) public_status: Option<StatusFields>,
+    /// Replaces `members` at a node without TLS that denies it. The request has no credentials, and
+    /// its list has to contain the ID that the node reports in `public_status`.
+    pub(in crate::adapter) public_members: Option<MembersFields>,
     /// The Raft group that this status is about, if the system has several.
     pub(in crate::adapter) group: Option<String>,
     /// Where an experiment keeps its keys.

@@ -45,11 +45,14 @@ impl Adapter {
     }
 
     fn configuration(&self) -> Option<ConfigurationFields> {
-        self.inner.file.running.configuration.clone().or_else(|| {
-            let MembersFields { ask, list, name, id, peer, votes, .. } =
-                self.inner.file.members.clone()?;
-            Some(ConfigurationFields { ask, list, name, id, peer: Some(peer), votes })
-        })
+        let file = &self.inner.file;
+        file.running.configuration.clone().or_else(|| file.members.clone().map(Into::into))
+    }
+}
+
+impl From<MembersFields> for ConfigurationFields {
+    fn from(MembersFields { ask, list, name, id, peer, votes, .. }: MembersFields) -> Self {
+        Self { ask, list, name, id, peer: Some(peer), votes }
     }
 }
 
@@ -57,7 +60,10 @@ impl Inspector {
     /// The members that the node lists. At least one of them votes.
     pub fn members(&mut self, limit: Duration) -> Result<Vec<ListedMember>, String> {
         let fields = self.0.adapter.configuration().ok_or("the adapter has no `members`")?;
-        let response = self.ask(&fields.ask, limit)?;
+        let (fields, response) = match self.ask(&fields.ask, limit) {
+            Ok(response) => (fields, response),
+            Err(why) => self.public_members(limit).ok_or(why)?,
+        };
         let list = self.evaluate(&fields.list, &response)?;
         if list.len() > Some(LISTED_MAX) {
             return Err(format!("it lists more than {LISTED_MAX} members"));
@@ -77,6 +83,14 @@ impl Inspector {
         let bytes = i64::try_from(self.evaluate(&fields.bytes, &response)?);
         let bytes = bytes.map_err(|_| "`running.free_space.bytes` is no whole number")?;
         Ok(Some(bytes.try_into().unwrap_or(0)))
+    }
+
+    fn public_members(&mut self, limit: Duration) -> Option<(ConfigurationFields, Value)> {
+        let adapter = self.0.adapter.clone();
+        let session = self.0.current().ok()?;
+        let known = session.fields(&[]);
+        let (public, raw) = session.public_members(&adapter, &known, limit)?;
+        Some((public.clone().into(), raw.context(&known)))
     }
 
     fn member(

@@ -96,6 +96,48 @@ fn a_denied_status_is_read_from_the_public_one_and_not_asked_for_again() {
 }
 
 #[test]
+fn denied_members_are_read_from_the_public_list_only_if_it_has_the_asked_node() {
+    let own = (200, r#"{"raft.status": {"id": "ffffffffffffffff", "lead": "1", "term": 4}}"#);
+    let stranger = (200, r#"{"raft.status": {"id": "1", "lead": "1", "term": 4}}"#);
+    let list = r#"[{"id": 18446744073709551615, "name": "a",
+        "peerURLs": ["http://127.0.0.1:1"], "clientURLs": ["http://127.0.0.1:2"]}]"#;
+    let (port, _server) = serve(vec![EXPIRED, own, EXPIRED, own, EXPIRED, stranger]);
+    let (peer, peer_server) = serve(vec![(200, list); 3]);
+    let text = include_str!("../../../adapters/etcd.yaml")
+        .replace("peer: 2380, client: 2379", &format!("peer: {peer}, client: {port}"));
+    let adapter = Adapter::read(&text, "a.yaml".as_ref(), "a", &[]).expect("an adapter");
+    adapter
+        .inner
+        .connection
+        .get_or_init(|| connection("etcd", &[("token", "hidden")], &[]).map(Arc::new));
+    let url = format!("http://127.0.0.1:{port}");
+    assert_eq!(adapter.members(&url, LIMIT).expect("members")[0].id, Some(u64::MAX.to_string()));
+    let node = place_at(&url, "a", Some((Ipv4Addr::LOCALHOST, peer).into())).expect("a place");
+    let listed = adapter.inspector(&[node], 0).expect("a connection").members(LIMIT);
+    assert_eq!(listed.expect("members")[0].name, "a");
+    let error = adapter.members(&url, LIMIT).expect_err("another cluster");
+    assert!(error.message.contains("invalid auth token"), "{error}");
+    assert!(peer_server.join().expect("a server").iter().all(|it| !it.contains("hidden")));
+}
+
+#[test]
+fn a_current_read_is_not_sent_to_a_standby_that_would_serve_it() {
+    let adapter = Adapter::load("vault:current-reads").expect("the adapter");
+    let requests = [Request::Read { key: "k".into() }, Request::List { prefix: "k/".into() }];
+    for standby in [r#"{"ha_enabled": true}"#, r#"{"is_self": false, "performance_standby": true}"#]
+    {
+        for request in &requests {
+            let (port, _server) = serve(vec![(200, standby), (404, r#"{"errors": []}"#)]);
+            let result = session(&adapter, port).call(request, LIMIT);
+            assert!(
+                matches!(&result, Err(Failure::NotDone(why)) if why.contains("true")),
+                "{result:?}"
+            );
+        }
+    }
+}
+
+#[test]
 fn a_learner_gets_the_token_of_a_voter() {
     let (learner, server) = serve(vec![EXPIRED, (503, "rpc not supported for learner"), DONE]);
     let (voter, _server) = serve(vec![(200, r#"{"token": "voter.1"}"#)]);
