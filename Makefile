@@ -12,7 +12,7 @@ FINDS := $(patsubst finds/%/find.json,%,$(wildcard finds/*/find.json))
 DOWNLOADED := consul nomad ovsdb rabbitmq seaweedfs vault
 # Those that it builds with Go or Maven: for make test-systems, and for make finds-newest.
 BUILT := etcd:v3.7 kafka sofajraft
-NEWEST := etcd:v3.7 hashicorp:v1.7
+NEWEST := etcd:v3.7 hashicorp:v1.7 nats:v2.15.3
 ALL_BUILT := $(sort $(BUILT) $(NEWEST) etcd:v3.6 kafka:v4.0 sofajraft:v1.4.0)
 SCENARIOS := sanity clients restart partition slow flaky wan pause membership snapshot storm \
 	power disk clock pressure bridge watch workloads ids queue
@@ -39,14 +39,14 @@ need.mutants := bench-mutants
 need.etcd-mutants := bench-etcd-mutants
 need.stock := test-stock
 ALL_FINDS := finds test-busy bench-hunt bench-real
-need.go := $(ALL_FINDS) test-healthy finds-newest find-etcd-first-start find-etcd-streams find-hashicorp-vote
-need.java := $(ALL_FINDS) test-healthy $(need.labs) $(addprefix find-,$(filter kafka-% sofajraft-%,$(FINDS)))
+need.go := $(ALL_FINDS) test-healthy bench-systems finds-newest find-etcd-first-start find-etcd-streams find-hashicorp-vote
+need.java := $(ALL_FINDS) test-healthy bench-systems $(need.labs) $(addprefix find-,$(filter kafka-% sofajraft-%,$(FINDS)))
 
 goals = $(filter $1,$(MAKECMDGOALS))
 NEEDED := $(foreach group,$(GROUPS),$(if $(call goals,$(need.$(group))),$(group))) \
 	$(if $(call goals,$(ALL_FINDS)),$(FINDS:%=find-%),$(call goals,find-%)) \
 	$(if $(call goals,test-busy),$(ALL_BUILT:%=get-%)) \
-	$(if $(call goals,test-systems test-healthy),$(BUILT:%=get-%)) $(if $(call goals,finds-newest),$(NEWEST:%=get-%)) \
+	$(if $(call goals,test-systems test-healthy),$(BUILT:%=get-%)) $(if $(call goals,finds-newest),sid $(NEWEST:%=get-%)) \
 	$(if $(call goals,test-systems test-steady test-healthy test-all bench-systems),$(DOWNLOADED:%=get-%))
 WITH_SETUP := $(sort $(foreach group,$(GROUPS),$(need.$(group))))
 
@@ -98,7 +98,7 @@ help-all: help
 	@echo 'make test-upgrade     a learner, a downgrade and a rolling upgrade of etcd'
 	@echo 'make test-bugs        each deliberate bug of the embedded cluster, and which check catches it'
 	@echo 'make test-bugs-wire   those that break Raft itself, caught by what nodes say to each other'
-	@echo 'make test-healthy     100 healthy runs (RUNS=n JOBS=n): none violated, at most 2 undecided'
+	@echo 'make test-healthy     100 healthy runs (RUNS=n JOBS=n ADAPTERS=names): none violated, at most 2 undecided'
 	@echo 'make test-busy        200 longer ones (RUNS=n), half of them on busy CPUs: none violated'
 	@echo 'make test-bare        make demo and make test in a minimal Debian with only Rust and make'
 	@echo 'make test-stock       the package on Debian 13 with systemd, in QEMU (CASES=names RAFTQ=binary or .deb)'
@@ -179,6 +179,7 @@ finds: build-raftq
 
 finds-newest: build-raftq
 	@tools/run.sh user $(TARGET)/release/raftq get $(NEWEST)
+	@finds/unpack-sid.sh
 	@tools/run.sh root tools/experiments/newest.py $(TARGET)/release/raftq $(TARGET)/newest \
 		$(BUGS) $(RUNS:%=--runs %)
 
@@ -251,9 +252,9 @@ test-stock: $(if $(RAFTQ),,dist)
 		$(or $(RAFTQ),$(TARGET)/dist/raftq_*_amd64.deb) $(CASES)
 
 test-healthy: build
-	@tools/run.sh user $(TARGET)/release/raftq get $(DOWNLOADED) $(BUILT)
+	@tools/run.sh user $(TARGET)/release/raftq get $(DOWNLOADED) $(ALL_BUILT)
 	@tools/run.sh root tools/experiments/healthy.py $(TARGET)/release/raftq $(TARGET)/healthy \
-		$(RUNS:%=--runs %) $(JOBS:%=--jobs %)
+		$(RUNS:%=--runs %) $(JOBS:%=--jobs %) $(if $(ADAPTERS),--only $(ADAPTERS))
 
 test-busy: build
 	@tools/run.sh user $(TARGET)/release/raftq get $(ALL_BUILT)
@@ -316,7 +317,7 @@ bench-real: build-raftq
 		--out $(TARGET)/real-bugs/$$(date +%Y%m%dT%H%M%S) --for $(or $(LIMIT),600) $(BUGS)
 
 bench-systems: build
-	@tools/run.sh user $(TARGET)/release/raftq get $(DOWNLOADED)
+	@tools/run.sh user $(TARGET)/release/raftq get $(DOWNLOADED) $(ALL_BUILT)
 	@tools/run.sh root bench/hunt_systems.py --raftq $(TARGET)/release/raftq \
 		--out $(TARGET)/hunt-systems/$$(date +%Y%m%dT%H%M%S) --for $(or $(LIMIT),600) $(ADAPTERS)
 

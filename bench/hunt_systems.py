@@ -16,7 +16,10 @@ ADAPTERS = [
     "consul",
     "embedded",
     "etcd:v3.5.16",
+    "etcd:v3.7",
     "hashicorp:v1.5",
+    "hashicorp:v1.7",
+    "kafka",
     "nats",
     "nomad",
     "openraft",
@@ -24,6 +27,7 @@ ADAPTERS = [
     "pysyncobj",
     "rabbitmq",
     "seaweedfs",
+    "sofajraft",
     "vault:current-reads",
 ]
 

@@ -35,7 +35,7 @@ RULES = {
 WORKLOADS = {"rabbitmq": "queue", "seaweedfs": "ids"}
 
 # These need all CPUs to start, so they run alone, and only with the first two faults.
-HEAVY = {"kafka", "rabbitmq"}
+HEAVY = {"kafka", "kafka:v4.0", "rabbitmq"}
 
 # The systems of healthy_nodes.py. A rule file can name only a built-in protocol.
 BUILT_IN = ["embedded", "etcd", "hashicorp", "nats"]
@@ -53,6 +53,7 @@ class Case(NamedTuple):
 def cases() -> list[Case]:
     """All kinds of runs, in an order in which a short series has every adapter and way."""
     shipped = sorted(path.stem for path in (ROOT / "harness/adapters").glob("*.yaml"))
+    shipped += sorted(HEAVY - set(shipped))
     found = []
     for turn, fault in enumerate(RULES):
         found += [Case("run", name, fault) for name in shipped if turn < 2 or name not in HEAVY]
@@ -95,7 +96,8 @@ def causes(directory: Path) -> list[str]:
 
 def run(raftq: Path, out: Path, seed: int, case: Case) -> str:
     """Makes one run, prints it, and returns its verdict."""
-    directory, began = out / "-".join([str(seed), *case]), time.monotonic()
+    name = "-".join([str(seed), *case]).replace(":", "-")
+    directory, began = out / name, time.monotonic()
     shutil.rmtree(directory, ignore_errors=True)
     directory.mkdir(parents=True)
     sandbox = ["timeout", "--signal=KILL", str(RUN_MAX), "tools/sandbox.sh"]
