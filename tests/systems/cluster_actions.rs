@@ -146,4 +146,5 @@ fn the_shipped_scenario_of_members_holds() {
         assert!(events.contains(rule), "{rule}: {events}");
     }
     assert_eq!(events.matches("added back\"").count(), 2, "{events}");
+    assert_eq!(events.matches("transfer done").count(), 2, "{events}");
 }
