@@ -13,7 +13,7 @@ DOWNLOADED := consul nomad ovsdb rabbitmq seaweedfs vault
 # Those that it builds with Go or Maven: for make test-systems, and for make finds-newest.
 BUILT := etcd:v3.7 kafka sofajraft
 NEWEST := etcd:v3.7 hashicorp:v1.7 nats:v2.15.3
-ALL_BUILT := $(sort $(BUILT) $(NEWEST) etcd:v3.6 kafka:v4.0 sofajraft:v1.4.0)
+ALL_BUILT := $(sort $(BUILT) $(NEWEST) etcd:v3.6 kafka:v4.0 ratis sofajraft:v1.4.0)
 SCENARIOS := sanity clients restart partition slow flaky wan pause membership snapshot storm \
 	power disk clock pressure bridge watch workloads ids queue
 
@@ -40,7 +40,7 @@ need.etcd-mutants := bench-etcd-mutants
 need.stock := test-stock
 ALL_FINDS := finds test-busy bench-hunt bench-real
 need.go := $(ALL_FINDS) test-healthy bench-systems finds-newest find-etcd-first-start find-etcd-streams find-hashicorp-vote
-need.java := $(ALL_FINDS) test-healthy bench-systems $(need.labs) $(addprefix find-,$(filter kafka-% sofajraft-%,$(FINDS)))
+need.java := $(ALL_FINDS) test-healthy bench-systems $(need.labs) $(addprefix find-,$(filter kafka-% ratis-% sofajraft-%,$(FINDS)))
 
 goals = $(filter $1,$(MAKECMDGOALS))
 NEEDED := $(foreach group,$(GROUPS),$(if $(call goals,$(need.$(group))),$(group))) \

@@ -27,6 +27,6 @@ trap 'rm -rf "$classes"' EXIT
 for sources in adapters/*/server/src; do
     jars=$(class_path "${sources%/src}/pom.xml")
     # `path` and `classfile` are about the libraries' jars.
-    find "$sources" -name '*.java' -exec javac "-J$quick" -Xlint:all,-path,-classfile -Werror -proc:none \
+    find -L "$sources" -name '*.java' -exec javac "-J$quick" -Xlint:all,-path,-classfile -Werror -proc:none \
         -cp "$jars" -d "$classes" {} +
 done

@@ -42,6 +42,7 @@ const SHIPPED: &[(&str, &str)] = &[
     ("ovsdb", include_str!("../../adapters/ovsdb.yaml")),
     ("pysyncobj", include_str!("../../adapters/pysyncobj.yaml")),
     ("rabbitmq", include_str!("../../adapters/rabbitmq.yaml")),
+    ("ratis", include_str!("../../adapters/ratis.yaml")),
     ("seaweedfs", include_str!("../../adapters/seaweedfs.yaml")),
     ("sofajraft", include_str!("../../adapters/sofajraft.yaml")),
     ("vault", include_str!("../../adapters/vault.yaml")),
