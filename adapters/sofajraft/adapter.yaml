@@ -53,8 +53,8 @@ protocol:
   optional: [99]
 
 node:
-  program: '{{ tool("sofajraft-1.4.1/raftq-sofajraft") }}'
-  packages: ["pkg:maven/com.alipay.sofa/jraft-core@1.4.1?sources=server"]
+  program: &program '{{ tool("sofajraft-1.4.1/raftq-sofajraft") }}'
+  packages: &packages ["pkg:maven/com.alipay.sofa/jraft-core@1.4.1?sources=server"]
   args:
     # A cheap start.
     - -XX:TieredStopAtLevel=1
@@ -173,6 +173,9 @@ variants:
     node:
       program: '{{ tool("sofajraft-1.4.0/raftq-sofajraft") }}'
       packages: ["pkg:maven/com.alipay.sofa/jraft-core@1.4.0?sources=server"]
+  # The default release by its name, as in `upgrade_to`.
+  v1.4.1:
+    node: { program: *program, packages: *packages }
   # A snapshot every second.
   small-log:
     node: { more_args: [--small-log] }
