@@ -45,7 +45,9 @@ def write_tables(directories: list[Path]) -> None:
         part = "affected" if release == about["affected"]["release"] else "newest"
         rate = about[part].get("violated")
         bug = (directory / "README.md").read_text().splitlines()[0].split(": ", 1)[1]
-        cells = [f"[{name}](../finds/{name}/README.md)", bug, release, rate or "not run"]
+        reason = about["newest"].get("unreachable")
+        result = rate or (f"trigger not reached: {reason}" if reason else "not run")
+        cells = [f"[{name}](../finds/{name}/README.md)", bug, release, result]
         heading = UNKNOWN if rate is None or rate.startswith("0 ") else THERE
         tables[heading] += f"| {' | '.join(cells)} |\n"
     page = ROOT / "docs/finds.md"
