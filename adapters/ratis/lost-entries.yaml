@@ -5,13 +5,13 @@
 
 about: a follower of Ratis acknowledges entries that it has not stored
 cluster: { adapter: ratis, nodes: 3, disk: ext4 }
-load: { workload: set, clients: 40, keys: 1, rate: 20, per_key: 2000, timeout: 10s }
+load: { workload: set, clients: 40, keys: 1, rate: 10, per_key: 2000, timeout: 10s }
 warm_up: 6s
 steps:
   - { let: { old: leader, slow: random follower, other: rest } }
   - { name: one is away, between: [other, rest], do: cut }
   - { name: a disk hangs, node: slow, do: { disk: hang } }
-  - { name: appends queue up, for: 150ms }
+  - { name: appends queue up, for: 200ms }
   - name: the connection breaks
     from: old
     to: slow
