@@ -4,7 +4,7 @@
 # it has created its log, which has no members yet, and is started again.
 
 about: members are killed in their first start
-find: { violates: [recovers], failed: 4 of 4 }
+find: { violates: [recovers], failed: 5 of 5 }
 cluster: { adapter: "etcd:v3.7", nodes: 3, disk: ext4 }
 load: { workload: register, clients: 1, rate: 5 }
 rules:

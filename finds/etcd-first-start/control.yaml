@@ -4,7 +4,7 @@
 # all data is gone, which the `wipe` has caused.
 
 about: members are killed before they have a log
-find: { violates: [recovers], failed: 4 of 4 }
+find: { violates: [recovers], failed: 5 of 5 }
 cluster: { adapter: "etcd:v3.7", nodes: 3, disk: ext4 }
 load: { workload: register, clients: 1, rate: 5 }
 rules:

@@ -5,7 +5,7 @@
 # repeated one, and grants it without comparing logs.
 
 about: a node is killed between the two writes of its vote
-find: { violates: [votes_up_to_date, durable], failed: 4 of 4 }
+find: { violates: [votes_up_to_date, durable], failed: 5 of 5 }
 cluster: { adapter: "hashicorp:v1.7:uneven-timeouts", nodes: 3, disk: ext4 }
 load: { workload: set, clients: 3, keys: 1, rate: 30, timeout: 500ms, mix: { add: 1 } }
 steps:
