@@ -8,7 +8,7 @@ use crate::wire::{Kind, Shared, Way};
 
 const DESCRIPTION: &str = "framing: resp
 id: $order
-request: { kind: { field: 0, values: { vote: vote_request, lead: timeout_now, subscribe: other } } }
+request: { kind: { field: 0, values: { vote: vote_request, lead: heartbeat, subscribe: other } } }
 response: { kind: response }
 all: { term: 1 }
 vote_request: { last: { index: 2, term: 3 } }
@@ -37,7 +37,7 @@ fn messages(push: &str) -> (Vec<Kind>, bool) {
 
 #[test]
 fn a_response_after_a_push_finds_its_request() {
-    let kinds = vec![Kind::VoteRequest, Kind::TimeoutNow, Kind::VoteResponse];
+    let kinds = vec![Kind::VoteRequest, Kind::Heartbeat, Kind::VoteResponse];
     assert_eq!(messages(">2 +lead :1"), (kinds, false));
 }
 
