@@ -171,7 +171,8 @@ impl<'c, 's, 'l> Compiler<'c, 's, 'l> {
             let help = "put the step `{ load: pause }` before it";
             sink.push(wrong.at(entry.rule.span).rule(name.as_str()).help(help));
         }
-        if is_paused && wait.as_ref().is_some_and(Wait::needs_clients) {
+        let is_for_disk = matches!(wait, Some(Wait::Event(_, DiskHeld)));
+        if is_paused && !is_for_disk && wait.as_ref().is_some_and(Wait::needs_clients) {
             let wrong = Diagnostic::error("this step waits for a client while the load is paused");
             let help = "`end` the step that has `load: pause` first";
             sink.push(wrong.at(entry.rule.span).rule(name.as_str()).help(help));
