@@ -12,7 +12,7 @@ use super::model::{ClusterState, Pairing};
 use super::{Coverage, Event, Excerpts, Observer, Seen};
 use crate::packet::NodeId;
 use crate::time::Nanos;
-use crate::wire::change::Change;
+use crate::wire::change::{Change, Tag};
 use crate::wire::fit::Fit;
 use crate::wire::{
     Balance, Entry, Exchange, Group, Kind, Member, MemberChanges, Message, Position, Protocol,
@@ -331,7 +331,11 @@ struct SeenLine {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     member_changes: Vec<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    change: Option<Change>,
+    change: Option<Box<Change>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    voters: Option<Box<Change>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    directory: Option<Tag>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     withheld: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -370,7 +374,9 @@ impl SeenLine {
             granted: message.granted,
             for_read: message.for_read,
             member_changes: message.member_changes.indexes().collect(),
-            change: message.member_changes.last(),
+            change: message.member_changes.last().map(Box::new),
+            voters: message.member_changes.unchanged().map(Box::new),
+            directory: message.directory,
             withheld: seen.is_withheld,
             exchange: message.exchange.map(|it| format!("{:x}", it.number)),
             shared: message.exchange.is_some_and(|it| it.is_shared),
@@ -396,7 +402,9 @@ impl SeenLine {
         };
         let exchange = self.exchange.map(|text| number(&text, "exchange")).transpose()?;
         let mut member_changes = MemberChanges::default();
-        self.member_changes.iter().for_each(|index| member_changes.push(*index, self.change));
+        member_changes.list(self.voters.map(|it| *it));
+        let change = self.change.map(|it| *it);
+        self.member_changes.iter().for_each(|index| member_changes.push(*index, change));
         Ok(Seen {
             at: time(self.at)?,
             flow: self.flow,
@@ -418,6 +426,7 @@ impl SeenLine {
                 granted: self.granted,
                 for_read: self.for_read,
                 member_changes,
+                directory: self.directory,
                 exchange: exchange.map(|number| Exchange { number, is_shared: self.shared }),
             },
             entries: self.known.into_iter().map(known).collect::<Result<_, _>>()?,

@@ -6,7 +6,7 @@ use xxhash_rust::xxh3::xxh3_64;
 /// Limit of the members in one entry. The content of a larger one is unknown.
 pub const LISTED_MAX: usize = 9;
 
-/// A hash of a member's id, in 30 bits.
+/// A hash of the id of a member or of its directory, in 30 bits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tag(u32);
 

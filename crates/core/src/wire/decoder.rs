@@ -171,6 +171,8 @@ pub enum Unframed {
     Unknown,
     /// It has none: keep-alives, for example.
     NoRaft,
+    /// It responds to a request from before reading began. That is no gap if it comes at once.
+    EarlierCall,
     /// Its connection speaks another protocol.
     OtherProtocol,
 }

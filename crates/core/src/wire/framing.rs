@@ -165,10 +165,15 @@ impl Framing {
     /// Looks for a point where reading can continue.
     fn look(&mut self, bytes: &[u8], starts: bool, reading: &mut Reading<'_>) {
         let found = if starts { reading.decoder.regain(reading.way, bytes) } else { None };
+        let began = reading.known.first_seen.unwrap_or_default();
+        let is_early = |at: Nanos| at.saturating_sub(began) <= JOINING_MAX;
         let Some((before, rest)) = found.and_then(|at| bytes.split_at_checked(at)) else {
             reading.coverage.unread += bytes.len() as u64;
             match starts.then(|| reading.decoder.classify(reading.way, bytes)) {
                 Some(Unframed::NoRaft) => self.done += bytes.len() as u64,
+                Some(Unframed::EarlierCall) if is_early(reading.at) => {
+                    self.done += bytes.len() as u64;
+                }
                 other => {
                     self.has_other_protocol |= other == Some(Unframed::OtherProtocol);
                     self.passed = self.passed.saturating_add(bytes.len() as u64);
@@ -177,9 +182,7 @@ impl Framing {
             }
             return;
         };
-        let searched_for =
-            self.searched.saturating_sub(reading.known.first_seen.unwrap_or_default());
-        if self.cause == Some(balance::OLDER) && searched_for <= JOINING_MAX {
+        if self.cause == Some(balance::OLDER) && is_early(self.searched) {
             self.done += self.passed + before.len() as u64;
             self.cause = None;
         }

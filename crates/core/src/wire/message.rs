@@ -3,7 +3,7 @@
 //! A message contains only what its bytes contain, or the connection before it (an etcd append that
 //! inherits its term). Unknown values are `None`, never a zero that looks like a number.
 
-use super::change::Change;
+use super::change::{Change, Tag};
 use raftq_common::number::{to_u8, to_usize};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -274,10 +274,23 @@ impl MemberChanges {
         *self = Self { indexes: [self.indexes[1], index], last: change };
     }
 
-    /// The content of the last one.
+    /// Notes an entry that lists the members, and does not change them.
+    pub const fn list(&mut self, members: Option<Change>) {
+        if self.indexes[1] == 0 {
+            self.last = members;
+        }
+    }
+
+    /// The members that the last such entry lists, if no entry changes them.
+    #[must_use]
+    pub const fn unchanged(self) -> Option<Change> {
+        if self.indexes[1] == 0 { self.last } else { None }
+    }
+
+    /// The content of the last change.
     #[must_use]
     pub const fn last(self) -> Option<Change> {
-        self.last
+        if self.indexes[1] == 0 { None } else { self.last }
     }
 
     /// The indexes, in order.
@@ -331,6 +344,8 @@ pub struct Message {
     pub for_read: bool,
     /// Its entries that change the members, if the protocol shows them.
     pub member_changes: MemberChanges,
+    /// The id of a voter's data directory: in a fetch the sender's, in a request the receiver's.
+    pub directory: Option<Tag>,
     /// Its exchange, if the framing or the description pairs requests and responses.
     pub exchange: Option<Exchange>,
 }
@@ -352,6 +367,7 @@ impl Message {
             granted: None,
             for_read: false,
             member_changes: MemberChanges { indexes: [0; 2], last: None },
+            directory: None,
             exchange: None,
         }
     }

@@ -4,7 +4,8 @@
 
 use flate2::read::MultiGzDecoder;
 use raftq_core::observe::{Event, Invariant, InvariantState, Seen, file};
-use raftq_core::wire::{Kind, Member, Message, Position};
+use raftq_core::wire::change::{Change, Form, Suffrage, Tag};
+use raftq_core::wire::{Kind, Member, MemberChanges, Message, Position};
 use raftq_testkit_core::captures::directory;
 use std::{fs, io};
 
@@ -175,6 +176,57 @@ fn the_same_voters_again_are_no_change() {
         append.message.commit = Some(1);
     }
     assert!(!is_violated(&record, Invariant::OneChange));
+}
+
+/// Requests name the directory 1, and each fetch what `of_fetch` says.
+fn with_directories(of_fetch: impl Fn(&Seen) -> u64) -> Record {
+    let mut record = Record::read();
+    for kind in [Kind::VoteRequest, Kind::Heartbeat] {
+        record.all(kind).for_each(|it| it.message.directory = Some(Tag::of(1)));
+    }
+    record
+        .all(Kind::AppendResponse)
+        .for_each(|it| it.message.directory = Some(Tag::of(of_fetch(it))));
+    record
+}
+
+#[test]
+fn a_node_with_another_directory_counts_only_after_it_is_added_again() {
+    let wiped = Record::read().events.iter().find_map(|event| match *event {
+        Event::Wiped { at, node } => Some((at, node)),
+        _ => None,
+    });
+    let (at, node) = wiped.expect("a replaced node");
+    let replaced = with_directories(|it| 1 + u64::from(it.from == Some(node) && it.at > at));
+    let others = with_directories(|_| 2);
+    for invariant in [Invariant::MajorityElects, Invariant::MajorityCommits] {
+        assert!(!is_violated(&replaced, invariant), "{invariant:?}");
+        assert!(is_violated(&others, invariant), "{invariant:?}");
+    }
+}
+
+/// The record as that of a static quorum, in which each leader lists these voters.
+fn with_voters(of_leader: impl Fn(u64) -> Vec<u64>) -> Record {
+    let mut record = Record::read();
+    for Seen { message, .. } in record.all(Kind::Append) {
+        let mut voters = of_leader(message.from.expect("a leader").0).into_iter().map(Tag::of);
+        let voters =
+            voters.try_fold(Change::new(Form::Whole), |all, it| all.with(it, Suffrage::Voter));
+        message.member_changes = MemberChanges::default();
+        message.member_changes.list(voters);
+    }
+    record
+}
+
+#[test]
+fn observers_are_no_part_of_a_majority_and_may_lose_entries() {
+    assert!(!is_violated(&with_voters(|_| vec![1, 2, 3]), Invariant::MajorityCommits));
+    // The other voters are not seen, so they may have acknowledged.
+    let mut record = with_voters(|leader| vec![leader, 8, 9]);
+    let commits = record.judge().into_iter().find(|it| it.0 == Invariant::MajorityCommits);
+    assert!(matches!(commits, Some((_, InvariantState::Open(_)))), "{commits:?}");
+    alter(&mut record, Invariant::KeepsEntries);
+    assert!(!is_violated(&record, Invariant::KeepsEntries));
 }
 
 /// The model must not conclude anything from what a gap hides.

@@ -10,6 +10,7 @@ use super::voters::{Nodes, Voters};
 use crate::observe::{NodeState, Seen};
 use crate::packet::NodeId;
 use crate::time::Nanos;
+use crate::wire::change::Tag;
 use crate::wire::{Kind, Position};
 use rustc_hash::FxHashMap;
 use std::collections::BTreeMap;
@@ -20,6 +21,9 @@ pub(super) const NODES_MAX: usize = Nodes::MAX;
 
 /// Limit of the terms that are remembered.
 const TERMS_MAX: usize = 256;
+
+/// Once a peer has responded to pre-votes in so many seconds, no older one is waiting to be sent.
+const PRE_VOTES_KEPT: usize = 8;
 
 /// The end of an empty log.
 pub(super) const EMPTY: Position = Position { index: 0, term: 0 };
@@ -33,6 +37,8 @@ pub(super) struct Cluster {
     pub(super) unwatched: u64,
     pub(super) voters: Voters,
     pub(super) roster: Roster,
+    /// The last fetch of each node that names its directory.
+    pub(super) fetches: FxHashMap<NodeId, Arc<Seen>>,
     /// Whether the indexes in responses have turned out to be no match indexes.
     pub(super) has_other_indexes: bool,
 }
@@ -46,6 +52,8 @@ pub(super) struct Node {
     pub(super) stored: Option<Promise>,
     /// What it has shown of its log as a candidate or a leader. That need not be stored.
     pub(super) shown: Option<Promise>,
+    /// When each other node has last responded to its pre-votes, at least a second apart.
+    pub(super) pre_votes: FxHashMap<NodeId, [Nanos; PRE_VOTES_KEPT]>,
 }
 
 /// A node had an entry, and all before it.
@@ -62,6 +70,17 @@ pub(super) struct Promise {
 pub(super) struct Term {
     pub(super) candidates: FxHashMap<NodeId, Candidate>,
     pub(super) leader: Option<Leader>,
+    /// By candidate or leader.
+    pub(super) directories: FxHashMap<NodeId, Directories>,
+}
+
+/// The directories that a candidate or leader takes its voters to have.
+#[derive(Debug, Default)]
+pub(super) struct Directories {
+    /// `None` if it may have replaced that voter in its term.
+    pub(super) of: FxHashMap<NodeId, Option<Tag>>,
+    /// The nodes that it has removed, and not added again.
+    pub(super) removed: Vec<NodeId>,
 }
 
 #[derive(Debug)]

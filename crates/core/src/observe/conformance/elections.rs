@@ -4,6 +4,7 @@ use super::bounds::{Candidate, Cluster, Credit, Leader, Promise};
 use super::checks::Act;
 use super::voters::{Nodes, rank};
 use super::{Judge, Sent, quorums};
+use crate::time::Nanos;
 use rustc_hash::FxHashMap;
 use std::sync::Arc;
 
@@ -40,6 +41,16 @@ pub(super) fn request(cluster: &mut Cluster, sent: &Sent, judge: &mut Judge<'_, 
     let shown = &mut cluster.nodes.entry(sent.from).or_default().shown;
     if is_first && shown.as_ref().is_none_or(|shown| shown.term < term) {
         *shown = last.map(|entry| Promise { entry, term, seen: Arc::clone(&sent.seen) });
+    }
+    Credit::None
+}
+
+/// A response to a pre-vote promises nothing, but shows that requests get through.
+pub(super) fn pre_vote_response(cluster: &mut Cluster, sent: &Sent) -> Credit {
+    let times = cluster.nodes.entry(sent.to).or_default().pre_votes.entry(sent.from).or_default();
+    if !sent.seen.is_withheld && sent.seen.at >= times[0] + Nanos::from_secs(1) {
+        times.rotate_right(1);
+        times[0] = sent.seen.at;
     }
     Credit::None
 }

@@ -68,9 +68,11 @@ pub(super) fn fetch(
     let last = sent.seen.message.previous?;
     judge.check(cluster, Act::Fetches(last));
     let (term, index) = (sent.term?, last.index);
-    cluster.leader(term).filter(|leader| leader.node == sent.to && index > 0)?;
+    let leader = cluster.leader(term).filter(|leader| leader.node == sent.to && index > 0)?;
     let leaders = cluster.entry(term, index);
-    if last.term == term || last == leaders {
+    // An observer need not sync its log.
+    let observers = leader.history.as_ref().map_or(0, |it| it.last().configuration.excluded());
+    if (last.term == term || last == leaders) && observers & sent.members[0] == 0 {
         acknowledge(cluster, sent, Position { index, term }, judge);
     }
     (last == leaders || leaders.term == 0).then_some(Credit::Copy { term, index })

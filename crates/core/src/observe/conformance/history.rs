@@ -87,6 +87,15 @@ impl History {
         self.steps.iter_mut().for_each(|step| step.configuration.include(unchanged));
     }
 
+    /// Notes all voters, which a leader lists after its election.
+    pub(super) fn list(&mut self, voters: Change, roster: &mut Roster) {
+        if let [only @ Step { index: 0, .. }] = &mut self.steps[..]
+            && let Some(listed) = only.configuration.after(voters, roster)
+        {
+            only.configuration = listed;
+        }
+    }
+
     /// Reads an append. `None` if it has a change whose result is unknown.
     pub(super) fn append(&mut self, span: Span, roster: &mut Roster) -> Option<()> {
         if span.end > self.read && (span.previous <= self.read || self.early.len() < KEPT_MAX) {

@@ -3,7 +3,7 @@
 use super::bounds::{Cluster, Credit, Promise};
 use super::checks::Act;
 use super::voters::may_be_unsent;
-use super::{Judge, Sent, elections, quorums};
+use super::{Judge, Sent, directories, elections, quorums};
 use crate::observe::Seen;
 use crate::wire::change::Form;
 use crate::wire::{Entry, Kind, Position, Quirks};
@@ -158,6 +158,9 @@ fn change_members(cluster: &mut Cluster, sent: &Sent, entry: Position, judge: &m
     if let Some((before, commit)) = before.as_ref().zip(commit) {
         judge.check(cluster, Act::ChangesMembers { entry, before, commit });
     }
+    let changes = sent.seen.message.member_changes;
+    let content = changes.last().filter(|_| changes.indexes().last() == Some(entry.index));
+    directories::change(cluster, sent, content);
 }
 
 /// Whether a message only repeats the voters that an earlier one has at an index. KRaft does so to

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! bounds.rs       what each node has promised, and what it may know
-//! voters.rs       who is known to have a vote
+//! voters.rs       who is known to have a vote; directories.rs: with which data directory
 //! history.rs      the configurations in a log; configuration.rs: one; roster.rs: their members
 //! elections.rs, leaders.rs, followers.rs, quorums.rs   how a message changes all those
 //! checks/         the rules, in one list
@@ -23,6 +23,7 @@ mod accusations;
 mod bounds;
 mod checks;
 mod configuration;
+mod directories;
 mod elections;
 mod followers;
 mod history;
@@ -227,6 +228,7 @@ impl Conformance {
                 .map_or(quirks.shows_member_changes || may_stay, |it| !it),
             damaged: &self.damaged,
         };
+        directories::note(cluster, &sent);
         let credit = match message.kind {
             Kind::VoteRequest | Kind::PreVoteRequest => elections::request(cluster, &sent, judge),
             Kind::VoteResponse => elections::response(cluster, &sent, judge),
@@ -235,16 +237,24 @@ impl Conformance {
                 self.requests.ask(Request { seen: Arc::clone(&sent.seen), end, id: 0 }, quirks);
                 leaders::request(cluster, &sent, (end, &seen.entries), judge)
             }
-            Kind::PreVoteResponse => Credit::None,
+            Kind::PreVoteResponse => elections::pre_vote_response(cluster, &sent),
             Kind::AppendResponse | Kind::SnapshotResponse if quirks.followers_pull => {
                 followers::fetch(cluster, &sent, judge).unwrap_or(Credit::None)
             }
             _ => followers::response(cluster, &sent, judge),
         };
+        let has_no_vote = matches!(credit, Credit::Vote(_) | Credit::Copy { .. })
+            && directories::is_other(cluster, &sent, context.lives);
+        let credit = if has_no_vote { Credit::None } else { credit };
         cluster.adopt(&sent);
-        if !seen.is_withheld {
-            return cluster.deliver(&sent, credit);
+        if seen.is_withheld {
+            self.withhold(sent, credit);
+        } else {
+            cluster.deliver(&sent, credit);
         }
+    }
+
+    fn withhold(&mut self, sent: Sent, credit: Credit) {
         self.withheld.push_back((sent, credit));
         if self.withheld.len() > WITHHELD_MAX
             && let Some((oldest, credit)) = self.withheld.pop_front()

@@ -49,6 +49,10 @@ pub(super) fn append(
     let (history, changes) = (leader.history.as_mut()?, message.member_changes);
     // Without a commit index, only the front of the message was read.
     let end = message.commit.and(end).or_else(|| Some(entries.last()?.at.index))?;
+    let is_own = entries.last().is_some_and(|it| Some(it.at.term) == sent.term);
+    if let Some(voters) = changes.unchanged().filter(|_| is_own) {
+        history.list(voters, &mut cluster.roster);
+    }
     let span = Span { previous: message.previous?.index, end, changes };
     let is_read = history.append(span, &mut cluster.roster).is_some();
     let was_pending = |index| {
@@ -97,7 +101,7 @@ pub(super) fn commit(
 }
 
 /// Counts nodes in each configuration that may be in use for an index. `None` if these are unknown,
-/// or if the members have not changed, so that `voters.rs` knows as much.
+/// or if no entry has named the members, so that `voters.rs` knows as much.
 fn tally(
     cluster: &Cluster,
     leader: &Leader,
@@ -106,7 +110,7 @@ fn tally(
     nodes: Nodes,
 ) -> Option<Tally> {
     let is_counted = leader.voters.is_some();
-    if is_counted && !history.has_change_from(1) {
+    if is_counted && !history.has_change_from(1) && history.last().configuration.excluded() == 0 {
         return None;
     }
     let members = cluster.roster.behind(nodes)?;

@@ -126,6 +126,9 @@ fn a_log_keeps_what_was_acknowledged() {
     violates(&script, Invariant::KeepsEntries, &[6, 9], said);
     // It may have waited in its sender since before the acknowledgement.
     healthy(&after("n2>n3 prevote 3 last 1/1"));
+    // But not for ever, while others get through.
+    let rounds = |count| after(&"n2>n3 prevote 3 last 1/1; n3>n2 pregranted 3; ".repeat(count));
+    assert_eq!([8, 9].map(|count| watch(&rounds(count)).alarms().len()), [0, 1]);
     for excuse in ["damage n2", "replace n2", "miss 1", "read 7"] {
         healthy(&after(&format!("{excuse}; n2>n3 vote 3 last 1/1")));
     }

@@ -33,6 +33,7 @@ prop_compose! {
             to: ends[1].map(NodeId),
             message: Message {
                 kind: Kind::ALL[kind], for_read: false,
+                directory: term.map(crate::wire::change::Tag::of),
                 member_changes: MemberChanges::default(),
                 group: Group::named(&group),
                 term,

@@ -4,7 +4,7 @@ use super::super::bounds::{Leader, Promise};
 use super::{Act, Facts, Findings};
 use crate::observe::Seen;
 use crate::observe::alarm_text::Names;
-use crate::wire::Position;
+use crate::wire::{Kind, Position};
 
 /// So often a follower may refuse what follows a snapshot that it has just accepted.
 const SNAPSHOTS_MAX: u32 = 3;
@@ -131,7 +131,14 @@ fn is_before(promise: &Promise, facts: &Facts<'_>) -> bool {
     let term = facts.sent.term.or_else(|| now.message.term?.checked_sub(1));
     // In an unknown system, threads may write their responses in another order.
     let is_in_order = !facts.quirks.is_described;
+    let answered = facts
+        .cluster
+        .nodes
+        .get(&facts.sent.from)
+        .filter(|_| now.message.kind == Kind::PreVoteRequest);
+    let answered = answered.and_then(|it| it.pre_votes.get(&facts.sent.to)?.last());
     term.is_some_and(|term| term > promise.term)
+        || answered.is_some_and(|since| then.at < *since)
         || before.zip(after).is_some_and(|(before, after)| before < after)
         || facts.requests.first().is_some_and(|request| then.at < request.seen.at)
         || (is_in_order && (then.flow, then.way) == (now.flow, now.way))

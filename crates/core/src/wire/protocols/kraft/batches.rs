@@ -64,7 +64,10 @@ impl Batch {
             let _attributes_and_deltas = (record.take(1)?, record.varint()?, record.varint()?);
             let (mut key, value) = (sized(&mut record)?, sized(&mut record)?);
             match (key.i16()?, key.i16()?) {
-                (_, LEADER_CHANGE) => *voters = voters_of_leader(value),
+                (_, LEADER_CHANGE) => {
+                    *voters = voters_of_leader(value);
+                    changes.list(*voters);
+                }
                 (_, VOTERS) => {
                     *voters = new_voters(value);
                     // `UpdateRaftVoter` writes the same voters with other endpoints or versions.

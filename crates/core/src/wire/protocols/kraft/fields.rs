@@ -1,7 +1,9 @@
 //! The primitive types of Kafka's protocol. Each reader returns `None` if the bytes do not fit.
 
+use crate::wire::change::Tag;
 use crate::wire::message::{Member, Position};
 use crate::wire::protocols::protobuf::varint;
+use xxhash_rust::xxh3::xxh3_64;
 
 /// The bytes of a UUID.
 pub(super) const UUID: usize = 16;
@@ -126,4 +128,9 @@ impl<'a> Fields<'a> {
 /// The member with a node id; -1 is none.
 pub(super) fn member(id: i32) -> Option<Member> {
     id.try_into().ok().map(Member)
+}
+
+/// The tag of a data directory. A static quorum has zeros in its place.
+pub(super) fn directory(id: &[u8]) -> Option<Tag> {
+    id.iter().any(|byte| *byte != 0).then(|| Tag::of(xxh3_64(id)))
 }

@@ -231,7 +231,7 @@ impl Decoder for Kraft {
         let left = self.earlier.or_else(|| frame_len(bytes));
         let left = left.and_then(|left| left.checked_sub(bytes.len()));
         self.earlier = left.or(Some(0));
-        if left.is_some() { Unframed::NoRaft } else { Unframed::Unknown }
+        if left.is_some() { Unframed::EarlierCall } else { Unframed::Unknown }
     }
 
     fn regain(&mut self, way: Way, bytes: &[u8]) -> Option<usize> {

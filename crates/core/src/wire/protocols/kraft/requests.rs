@@ -1,6 +1,6 @@
 //! Requests: their header, and the five APIs of the quorum.
 
-use super::fields::{Fields, UUID, member};
+use super::fields::{Fields, UUID, directory, member};
 use crate::wire::balance::{UNKNOWN_API, UNKNOWN_VERSION};
 use crate::wire::message::{Exchange, Kind, Message, Position};
 
@@ -106,22 +106,23 @@ fn vote(fields: &mut Fields<'_>, &Header { version, .. }: &Header<'_>) -> Option
     let to = if version >= 1 { member(fields.i32()?) } else { None };
     fields.enter_quorum(false)?;
     let (term, from) = (Some(fields.epoch()?), member(fields.i32()?));
-    let _directories = fields.take(if version >= 1 { 2 * UUID } else { 0 })?;
+    let id_len = if version >= 1 { UUID } else { 0 };
+    let (_own, directory) = (fields.take(id_len)?, directory(fields.take(id_len)?));
     let previous = Some(Position { term: fields.epoch()?, index: fields.offset()? });
     let is_pre_vote = version >= 2 && fields.flag()?;
     let kind = if is_pre_vote { Kind::PreVoteRequest } else { Kind::VoteRequest };
-    Some(Message { term, from, to, previous, ..Message::new(kind) })
+    Some(Message { term, from, to, previous, directory, ..Message::new(kind) })
 }
 
 fn begin_epoch(fields: &mut Fields<'_>, header: &Header<'_>) -> Option<Message> {
     let _cluster = fields.string()?;
     let to = if header.version >= 1 { member(fields.i32()?) } else { None };
     fields.enter_quorum(false)?;
-    let _directory = fields.take(if header.version >= 1 { UUID } else { 0 })?;
+    let directory = directory(fields.take(if header.version >= 1 { UUID } else { 0 })?);
     let (from, term) = (member(fields.i32()?), Some(fields.epoch()?));
     let number = header.correlation_id.cast_unsigned().into();
     let exchange = Some(Exchange { number, is_shared: false });
-    Some(Message { term, from, to, exchange, ..Message::new(Kind::Heartbeat) })
+    Some(Message { term, from, to, directory, exchange, ..Message::new(Kind::Heartbeat) })
 }
 
 fn end_epoch(fields: &mut Fields<'_>, _: &Header<'_>) -> Option<Message> {
@@ -132,6 +133,7 @@ fn end_epoch(fields: &mut Fields<'_>, _: &Header<'_>) -> Option<Message> {
 }
 
 fn fetch(fields: &mut Fields<'_>, &Header { version, .. }: &Header<'_>) -> Option<Message> {
+    const REPLICA_DIRECTORY: u64 = 0;
     const REPLICA_STATE: u64 = 1;
     let mut from = if version < 15 { member(fields.i32()?) } else { None };
     let _limits_and_session = fields.take(21)?;
@@ -140,8 +142,14 @@ fn fetch(fields: &mut Fields<'_>, &Header { version, .. }: &Header<'_>) -> Optio
     }
     let (term, last) = (Some(fields.epoch()?), fields.position()?);
     let _log_start_and_limit = fields.take(12)?;
-    // Those of the partition, and of the topic.
-    fields.skip_tags()?;
+    let mut message = Message::new(Kind::AppendResponse);
+    fields.tags(|tag, mut value| {
+        if tag == REPLICA_DIRECTORY {
+            message.directory = directory(value.take(UUID)?);
+        }
+        Some(())
+    })?;
+    // Those of the topic.
     fields.skip_tags()?;
     let _forgotten_topics = fields.length().filter(|count| *count == 0)?;
     let _rack = fields.string()?;
@@ -152,7 +160,7 @@ fn fetch(fields: &mut Fields<'_>, &Header { version, .. }: &Header<'_>) -> Optio
         Some(())
     })?;
     let (previous, index, granted) = (Some(last), Some(last.index), Some(true));
-    Some(Message { term, from, previous, index, granted, ..Message::new(Kind::AppendResponse) })
+    Some(Message { term, from, previous, index, granted, ..message })
 }
 
 fn fetch_snapshot(fields: &mut Fields<'_>, _: &Header<'_>) -> Option<Message> {

@@ -138,7 +138,9 @@ fn the_fetch_of_a_stranger_counts_only_if_the_log_lists_it_as_a_voter() {
         driven.feed(Way::Back, &fetched(0, &batch(10, 1, 0x20, &record), &[LEADER]));
         driven.known.is_of_stranger = true;
         driven.feed(Way::There, &fetch(17));
-        assert_eq!((driven.take()[2].1.kind, driven.known.unread), (kind, None));
+        let messages = driven.take();
+        assert_eq!((messages[2].1.kind, driven.known.unread), (kind, None));
+        assert_eq!(messages[1].1.member_changes.unchanged(), driven.known.voters);
     }
 }
 
@@ -162,7 +164,7 @@ fn only_one_response_can_belong_to_the_time_before_reading() {
     let joined = Connection { whole: false, ..connection([40_000, 9093], Some(Way::There)) };
     let (mut decoder, response) = (Kraft::new(&joined), fetched(0, &[], &[LEADER]));
     let parts = [&response[..20], &response[20..], &response[..]];
-    let wanted = [Unframed::NoRaft, Unframed::NoRaft, Unframed::Unknown];
+    let wanted = [Unframed::EarlierCall, Unframed::EarlierCall, Unframed::Unknown];
     assert_eq!(parts.map(|part| decoder.classify(Way::Back, part)), wanted);
 }
 
@@ -172,4 +174,15 @@ fn a_record_that_repeats_the_voters_is_no_change() {
     let records = batch(10, 3, 0x20, &[1, 1, 2].map(record).concat());
     let append = call(&fetch(17), &fetched(0, &records, &[LEADER])).0[1];
     assert_eq!(append.member_changes.indexes().collect::<Vec<_>>(), [11, 13]);
+}
+
+#[test]
+fn a_fetch_names_the_directory_by_which_requests_address_its_sender() {
+    for (id, is_known) in [([7; 16], true), ([0; 16], false)] {
+        let fetch = request(1, 17, &[&[0; 22], BY_ID, &[0; 28], &[1, 0, 16], &id, &[0, 1, 1, 0]]);
+        let vote = request(52, 2, &[&[0; 6], BY_NAME, &[0; 8], &[9; 16], &id, &[0; 16]]);
+        let begin = request(53, 1, &[&[0; 6], BY_NAME, &id, &[0; 12]]);
+        let named = [fetch, vote, begin].map(|it| call(&it, &[]).0[0].directory);
+        assert_eq!((named, named[0].is_some()), ([named[0]; 3], is_known));
+    }
 }
