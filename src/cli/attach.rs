@@ -343,6 +343,7 @@ fn perform(
     let allows = args.target.allows;
     let foreign = Arc::new(fleet.as_ref().map(Fleet::foreign).unwrap_or_default());
     let host = Host::running(Arc::clone(&foreign), found.clone(), allows, &table.faults)
+        .able_to_start(&table.nodes)
         .with_steady_state(baseline.state.clone());
     let reach = allows.permission().map_or(Reach::Nothing, |_| foreign_reach(&table.nodes));
     let host = Some(Hosted { host: Arc::new(host), reach });

@@ -61,6 +61,17 @@ fn a_cluster_in_containers_is_delayed_and_cut() {
     assert!(said.lines().filter(is_elected).count() >= 2, "a new leader is elected\n{said}");
 }
 
+#[test]
+fn a_container_that_was_killed_for_a_while_runs_again() {
+    let pod = Pod::new(&[]);
+    let before = pod.inspect("raft2", ".State.Pid");
+    let rules =
+        cluster(", container: raft{i}") + "rules: [{ node: n2, do: kill, at: 1s, for: 1s }]";
+    let (_, _, said) = pod.attach(&rules, &[ALLOW]).end();
+    assert_eq!(pod.inspect("raft2", ".State.Status"), "running", "{said}");
+    assert_ne!(pod.inspect("raft2", ".State.Pid"), before, "{said}");
+}
+
 /// Starts the killed container of n2 again, and switches on the rule `alone` for a while.
 fn start_again_and_cut(pod: &Pod, raftq: &mut Attached) {
     // If it started before podman has removed its network namespace, it would get the same one

@@ -10,7 +10,7 @@ use super::calls::Calls;
 use super::cluster_host;
 use super::discovered::Found;
 pub use super::discovered::RoleReport;
-use super::foreign::{Foreign, NOT_ALLOWED, has_ended_early};
+use super::foreign::{Foreign, NOT_ALLOWED, has_ended_early, is_started_by_client};
 use super::healer::{Healer, HealerThread};
 use super::permission::FaultFlags;
 use super::steady::SteadyState;
@@ -21,7 +21,7 @@ use raftq_controller::job::{Done, Failure, Job, JobResult};
 use raftq_core::membership::NodeBits;
 use raftq_core::packet::NodeId;
 use raftq_core::rules::host_faults::HostAction;
-use raftq_core::rules::table::{Fault, ProcessAction};
+use raftq_core::rules::table::{Fault, Node, ProcessAction};
 use raftq_datapath::monitor::RestartNotifier;
 use raftq_harness::adapter::{Joining, LeaderSource};
 use raftq_harness::cluster::{Cluster, NodeAction, NodeState, View};
@@ -96,7 +96,7 @@ pub struct Host {
     /// The nodes, if raftq did not start them.
     pub(super) foreign: Option<Arc<Foreign>>,
     pub(super) allows: FaultFlags,
-    /// Whether the first rules have faults of hosts, whose helpers need all privileges.
+    /// Whether faults start programs that need all privileges: helpers on hosts, or podman.
     needs_helpers: bool,
     /// Reaches the code that checks the messages.
     notifier: Arc<OnceLock<RestartNotifier>>,
@@ -114,6 +114,14 @@ impl Host {
     ) -> Self {
         let needs_helpers = foreign.is_local() && faults.iter().any(|fault| fault.host.is_some());
         Self { foreign: Some(foreign), found, allows, needs_helpers, ..Self::default() }
+    }
+
+    /// The same, able to start these nodes again if it may stop them.
+    #[must_use]
+    pub fn able_to_start(mut self, nodes: &[Node]) -> Self {
+        self.needs_helpers |=
+            self.allows.permission().is_some() && nodes.iter().any(is_started_by_client);
+        self
     }
 
     /// The same, with the state that it has to return to.

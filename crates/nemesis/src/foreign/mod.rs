@@ -33,6 +33,7 @@ use raftq_kernel::net::topology;
 use raftq_kernel::poll;
 use raftq_kernel::recovery::paused::{Paused, Pidfd, Signal};
 use raftq_kernel::systemd::Unit;
+pub(super) use runtimes::is_started_by_client;
 use runtimes::{Cause, Handle, Stopped, running, until_back};
 use serde::{Deserialize, Serialize};
 use site::Site;

@@ -74,6 +74,12 @@ pub(super) fn running(node: &Node) -> Option<Container> {
     container::by_name(name).ok()?.or_else(|| container::is_id(name).then(by_id).flatten())
 }
 
+/// Whether the client of a node's runtime starts containers by itself, as podman does, and so needs
+/// all privileges. That of Docker only asks its daemon.
+pub(crate) fn is_started_by_client(node: &Node) -> bool {
+    matches!(Handle::of_container(node), Some(Handle::Container(client, _)) if client != "docker")
+}
+
 impl Handle {
     /// That of a running container. `None` for a pod.
     pub(super) fn of_container(node: &Node) -> Option<Self> {
