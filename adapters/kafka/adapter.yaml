@@ -9,7 +9,7 @@ protocol: kraft
 
 node:
   program: &java '{{ tool("kafka-4.4/kafka-java") }}'
-  packages: ["pkg:maven/org.apache.kafka/kafka_2.13@4.4.0?sources=server"]
+  packages: &packages ["pkg:maven/org.apache.kafka/kafka_2.13@4.4.0?sources=server"]
   args: [kafka.Kafka, "{{ node.data }}/server.properties"]
   env:
     # The first two lines make a start cheap.
@@ -46,7 +46,7 @@ node:
       {% if joined %}--no-initial-controllers{% else %}--initial-controllers {% for n in nodes -%}
       {{ n.index }}@{{ n.peer }}:raftq-directory-0{{ 1000 + n.index }}A{{ "" if loop.last else "," }}
       {%- endfor %}{% endif %}
-  before:
+  before: &before
     - command: [*java, &format "@{{ node.data }}/format.args"]
       creates: &formatted "{{ node.data }}/metadata/meta.properties"
   ports: { peer: 9093, client: 9094 }
@@ -71,8 +71,10 @@ running:
   configuration:
     driver: voters
     list: body.data
-    name: '"controller " ~ member'
-    id: member
+    name: '"controller " ~ member.id'
+    id: member.id
+    # A voter names its leader also when it is cut off, or has lost its disk.
+    healthy: member.fetches
 
 # Every controller reads from its own copy. Kafka has no compare-and-set. There is no `remove`, so
 # that raftq writes to no running cluster: its brokers would pass each key on to their clients, as a
@@ -115,3 +117,6 @@ variants:
       program: &java40 '{{ tool("kafka-4.0/kafka-java") }}'
       packages: ["pkg:maven/org.apache.kafka/kafka_2.13@4.0.2?sources=server"]
       before: [{ command: [*java40, *format], creates: *formatted }]
+  # The default release by its name, as in `upgrade_to`.
+  v4.4:
+    node: { program: *java, packages: *packages, before: *before }

@@ -6,14 +6,34 @@ use crate::status::{describe_quorum, leader_and_epoch};
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::add_raft_voter_request::Listener;
+use kafka_protocol::messages::describe_quorum_response::ReplicaState;
 use kafka_protocol::messages::{AddRaftVoterRequest, RemoveRaftVoterRequest};
+use serde::Serialize;
 use std::time::Duration;
 use uuid::Uuid;
 
-/// The node IDs of the voters. Only the leader lists any.
-pub(crate) fn list(connection: &mut Connection) -> Result<Vec<i32>, Failure> {
-    let voters = describe_quorum(connection)?.into_iter().flat_map(|it| it.current_voters);
-    Ok(voters.map(|it| it.replica_id.0).collect())
+/// Kafka's default fetch timeout. A follower fetches four times within it.
+const FETCHES_WITHIN_MS: i64 = 2_000;
+
+/// What the adapter's `configuration` reads.
+#[derive(Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct Voter {
+    id: i32,
+    /// Whether the leader has lately had a fetch with this voter's directory.
+    fetches: bool,
+}
+
+/// Only the leader lists any.
+pub(crate) fn list(connection: &mut Connection) -> Result<Vec<Voter>, Failure> {
+    Ok(describe_quorum(connection)?.map(|it| voters(&it.current_voters)).unwrap_or_default())
+}
+
+fn voters(listed: &[ReplicaState]) -> Vec<Voter> {
+    // The leader lists itself with its present time.
+    let now = listed.iter().map(|it| it.last_fetch_timestamp).max().unwrap_or_default();
+    let fetches =
+        |it: &ReplicaState| now.saturating_sub(it.last_fetch_timestamp) < FETCHES_WITHIN_MS;
+    listed.iter().map(|it| Voter { id: it.replica_id.0, fetches: fetches(it) }).collect()
 }
 
 /// Asks the leader of a running node to make it a voter. Safe to repeat.
@@ -78,4 +98,17 @@ fn stored_directory(node: &Node) -> Result<Uuid, Failure> {
     let id = text.lines().find_map(|line| line.strip_prefix("directory.id="));
     let id = id.and_then(|it| Uuid::from_slice(&BASE64_URL_SAFE_NO_PAD.decode(it).ok()?).ok());
     id.ok_or_else(|| failed("it has no valid `directory.id`"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_voter_without_a_recent_fetch_is_not_healthy() {
+        let listed = [9_500, 10_000, 7_000, -1]
+            .map(|at| ReplicaState::default().with_last_fetch_timestamp(at));
+        let fetch: Vec<_> = voters(&listed).iter().map(|it| it.fetches).collect();
+        assert_eq!(fetch, [true, true, false, false]);
+    }
 }

@@ -153,8 +153,8 @@ impl Adapter {
 }
 
 impl NodeSession {
-    /// `running.public_members` and its response, if the last request was denied. That list may come
-    /// from another port, so it could be of another cluster, and TLS would not cover it.
+    /// `running.public_members` and its response, if the last request was denied. That list may
+    /// come from another port, so it could be of another cluster, and TLS would not cover it.
     pub(super) fn public_members<'a>(
         &mut self,
         adapter: &'a Adapter,

@@ -38,6 +38,7 @@ const BACKOFF_MAX: Duration = Duration::from_secs(120);
 const BRIEFLY: Duration = Duration::from_secs(2);
 
 const CLOSED: &str = "does not listen for its peers";
+const UNHEARD: &str = "does not reach the leader, or has another data directory";
 
 const STEP: Duration = Duration::from_millis(20);
 
@@ -76,7 +77,9 @@ impl SteadyState {
             let is_gone = |node| state.found.view(node).is_unreachable;
             // On a busy host, single requests time out.
             for (node, before) in state.recorded.nodes.iter().enumerate() {
-                health.nodes[node].problem.take_if(|_| before.problem.is_none() && !is_gone(node));
+                health.nodes[node]
+                    .problem
+                    .take_if(|it| before.problem.is_none() && !is_gone(node) && *it != UNHEARD);
             }
             health.leader = health.leader.or(state.recorded.leader);
             let is_whole = health.nodes_where(|it| it.problem.is_some()) == 0
@@ -133,6 +136,8 @@ impl SteadyState {
                 Some(it) => (it.leader.is_none() && self.found.adapter().reports_followed())
                     .then(|| "follows no leader".into()),
             };
+            let is_unheard = list.as_ref().is_some_and(|it| it.unhealthy >> i & 1 == 1);
+            let problem = problem.or_else(|| is_unheard.then(|| UNHEARD.into()));
             let votes = list.as_ref().is_none_or(|it| it.nodes >> i & 1 == 1);
             NodeHealth { name, votes, problem }
         };

@@ -21,6 +21,8 @@ pub(super) struct Voters {
     /// When the list was asked for.
     pub(super) at: Duration,
     pub(super) nodes: NodeBits,
+    /// The nodes that the leader does not hear from.
+    pub(super) unhealthy: NodeBits,
     /// The names of those that are none of the nodes.
     pub(super) absent: Vec<String>,
 }
@@ -89,6 +91,7 @@ fn voters(
     at: Duration,
 ) -> Voters {
     let (mut nodes, mut absent, mut is_any_found) = (0, Vec::new(), false);
+    let mut unhealthy = 0;
     for member in listed {
         let by_name =
             || *known.entry(member.name.clone()).or_insert_with(|| found.node_by_host_name(member));
@@ -96,7 +99,10 @@ fn voters(
         is_any_found |= node.is_some();
         match node {
             _ if !member.votes => {}
-            Some(node) => nodes |= 1 << node,
+            Some(node) => {
+                nodes |= 1 << node;
+                unhealthy |= NodeBits::from(!member.is_healthy) << node;
+            }
             None => absent.push(member.name.clone()),
         }
     }
@@ -105,5 +111,5 @@ fn voters(
         let missing = listed.len().saturating_sub(found.node_names().len());
         (nodes, absent) = (NodeBits::MAX, vec!["a member".into(); missing]);
     }
-    Voters { at, nodes, absent }
+    Voters { at, nodes, unhealthy, absent }
 }

@@ -53,6 +53,9 @@ pub(in crate::adapter) struct ConfigurationFields {
     pub(in crate::adapter) peer: Option<Expression>,
     /// Whether the member has a vote. Default: true.
     pub(in crate::adapter) votes: Option<Expression>,
+    /// Whether the leader hears from the member, if its own status does not show that.
+    /// Default: true.
+    pub(in crate::adapter) healthy: Option<Expression>,
 }
 
 /// The space that a node has left: a request, and an expression on its response.

@@ -27,6 +27,8 @@ pub struct ListedMember {
     pub peer: Option<(String, u16)>,
     /// Whether it has a vote.
     pub votes: bool,
+    /// Whether the leader hears from it, as far as the list shows that.
+    pub is_healthy: bool,
 }
 
 /// A connection to one node for such questions.
@@ -52,7 +54,7 @@ impl Adapter {
 
 impl From<MembersFields> for ConfigurationFields {
     fn from(MembersFields { ask, list, name, id, peer, votes, .. }: MembersFields) -> Self {
-        Self { ask, list, name, id, peer: Some(peer), votes }
+        Self { ask, list, name, id, peer: Some(peer), votes, healthy: None }
     }
 }
 
@@ -111,7 +113,8 @@ impl Inspector {
         let id = text(fields.id.as_ref())?;
         let name = text(Some(&fields.name))?.filter(|name| !name.is_empty()).or(url);
         let votes = value(fields.votes.as_ref())?.is_none_or(|it| it.is_true());
-        Ok(ListedMember { name: name.ok_or("a member has no name")?, id, peer, votes })
+        let is_healthy = value(fields.healthy.as_ref())?.is_none_or(|it| it.is_true());
+        Ok(ListedMember { name: name.ok_or("a member has no name")?, id, peer, votes, is_healthy })
     }
 
     /// Returns the fields of a successful response.
