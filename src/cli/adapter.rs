@@ -5,17 +5,23 @@ use raftq_common::Error;
 use raftq_common::clock::interrupted;
 use raftq_common::text::on_terminal;
 use raftq_control::status;
+use raftq_experiment::signal_watch::Listening;
 use raftq_experiment::{leader, loads};
 use raftq_harness::adapter::Adapter;
 use raftq_harness::cluster::{Cluster, Options, Topology};
 use raftq_harness::workloads;
 use raftq_hunt::snapshot_check::{self, Seen};
 use raftq_kernel::process::rootless;
+use raftq_kernel::process::signals::{SignalPhase, Signals};
 use raftq_results::directory::Reserved;
 use raftq_results::outcome::BAD_INPUT;
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::ExitCode;
+use std::sync::Arc;
+
+/// The exit code that a shell reports after Ctrl-C.
+const INTERRUPTED: u8 = 130;
 
 /// The commands of `raftq adapter`.
 #[derive(Debug, clap::Subcommand)]
@@ -33,6 +39,10 @@ pub(super) enum AdapterCommand {
 
 pub(super) fn run(AdapterCommand::Check { adapter }: &AdapterCommand) -> ExitCode {
     match check(adapter) {
+        _ if interrupted() => {
+            status::put("raftq: interrupted; the nodes are stopped\n");
+            ExitCode::from(INTERRUPTED)
+        }
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::from(BAD_INPUT),
         Err(error) => failed(&error),
@@ -47,6 +57,9 @@ fn line(word: &str, text: &str) {
 fn check(name: &str) -> Result<bool, Error> {
     let adapter = Adapter::load(name).map_err(|e| Error::input(e.to_string()))?;
     rootless::enter()?;
+    let signals = Signals::block();
+    let signals = signals.map_err(|e| Error::new(format!("cannot set up signal handling: {e}")))?;
+    let _listening = Listening::start(&Arc::new(signals), SignalPhase::Experiment)?;
     let directory = Reserved::new("runs".as_ref(), "adapter-check")
         .map_err(|e| Error::new(format!("cannot create a directory in runs: {e}")))?;
     let directory = directory.path();
@@ -87,6 +100,9 @@ fn check(name: &str) -> Result<bool, Error> {
         });
     adapter.erase_secrets(directory)?;
     tried?;
+    if interrupted() {
+        return Ok(false);
+    }
     for path in adapter.not_found().iter().filter(|it| !failing.contains(&it.path)) {
         line("FAILS", &path.cause);
         is_right = false;
@@ -96,7 +112,7 @@ fn check(name: &str) -> Result<bool, Error> {
     }
     if !works.contains("compact") && adapter.variants().all(|it| it != "small-log") {
         missing.push("snapshots (`compact`, or a variant `small-log`)".into());
-    } else if is_right && !interrupted() {
+    } else if is_right {
         try_snapshot(name, &directory.join("snapshot"));
     }
     missing.extend(adapter.protocol().is_none().then(|| "protocol (a hunt finds it)".to_owned()));

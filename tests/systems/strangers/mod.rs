@@ -130,6 +130,19 @@ fn a_server_with_an_option_for_each_peer_and_without_so_reuseaddr_starts_again()
 }
 
 #[test]
+fn an_interrupted_check_of_an_adapter_ends_its_nodes() {
+    let project = Project::new();
+    let script = format!("echo $$ >>{}/pids; exec sleep 600", project.0.path().display());
+    let adapter =
+        format!("node: {{ program: sh, args: [-c, '{script}'], ports: {{ peer: 7000 }} }}");
+    fs::write(project.0.path().join("slow.yaml"), adapter).expect("a file");
+    let command = "raftq adapter check ./slow.yaml & \
+                   while kill -0 $! && ! [ -s pids ]; do sleep 0.05; done; kill $!; wait $!";
+    project.says(command, 130, &["interrupted"]);
+    project.says("for pid in $(cat pids); do ! kill -0 $pid || exit 1; done", 0, &[]);
+}
+
+#[test]
 fn a_failed_start_names_its_obstacle() {
     let project = Project::with_go();
     for (variant, words) in [
