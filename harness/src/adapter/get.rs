@@ -30,14 +30,17 @@ impl Adapter {
         find::sources(self.name(), &self.inner.source.origin)
     }
 
-    /// Whether raftq has built this binary, but not from the present sources.
-    fn is_stale(&self, binary: &Path) -> Result<bool> {
-        let Some(built) = build::digest_of(binary) else { return Ok(false) };
+    /// Why a binary that raftq has built has to be built again.
+    fn why_stale(&self, binary: &Path) -> Result<Option<String>> {
+        let Some(built) = build::digest_of(binary) else { return Ok(None) };
+        if let Some(file) = build::missing_file(binary) {
+            return Ok(Some(format!("it needs {}, which is gone", file.display())));
+        }
         let mut digests = Vec::new();
         for package in self.packages() {
             digests.extend(package.project(&self.sources())?.map(|it| it.digest()));
         }
-        Ok(!digests.is_empty() && !digests.contains(&built))
+        Ok((!digests.is_empty() && !digests.contains(&built)).then(|| STALE.to_owned()))
     }
 
     /// Refuses a stale build at its first start. A later edit must not keep a node from restarting.
@@ -45,8 +48,10 @@ impl Adapter {
         static STARTED: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
         let mut started = STARTED.lock().unwrap_or_else(PoisonError::into_inner);
         // The agents of a fleet get the adapter without its sources.
-        if !started.contains(binary) && self.is_stale(binary).unwrap_or(false) {
-            return Err(Error::new(format!("{}: {STALE}", binary.display())));
+        if !started.contains(binary)
+            && let Ok(Some(why)) = self.why_stale(binary)
+        {
+            return Err(Error::new(format!("{}: {why}", binary.display())));
         }
         started.insert(binary.to_owned());
         Ok(())
@@ -66,7 +71,7 @@ impl Adapter {
         };
         let mut failed = Vec::new();
         if let Some(found) = found {
-            let stale = self.is_stale(&found)?.then(|| STALE.to_owned());
+            let stale = self.why_stale(&found)?;
             let Some(why) = stale.or_else(|| too_old(&found)) else { return Ok(found) };
             failed.push(format!("{}: {why}", found.display()));
             // A download would not be used, or there is none.

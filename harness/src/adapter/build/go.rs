@@ -24,6 +24,8 @@ pub(super) fn build(project: &Project<'_>, work: &Path, binary: &Path) -> Result
         // `make setup` puts a Go there if that of the host is too old.
         let mut go = Command::new(find::tool("go/bin/go"));
         go.current_dir(work).envs([("GOWORK", "off"), ("GO111MODULE", "on")]);
+        // The binary runs here, whatever else the user builds for.
+        go.env("GOOS", "linux").env_remove("GOARCH");
         go.env("CGO_ENABLED", std::env::var_os("CGO_ENABLED").unwrap_or_else(|| "0".into()));
         go
     };

@@ -2,7 +2,7 @@
 //!
 //! Maven has no lock file, so raftq checks each jar against the project's `jars.sha256`.
 
-use super::{Project, require, run};
+use super::{NEEDED, Project, require, run};
 use crate::adapter::cache::sha256;
 use crate::adapter::find;
 use crate::error::Context as _;
@@ -35,7 +35,7 @@ pub(super) fn build(project: &Project<'_>, work: &Path, launcher: &Path) -> Resu
     require("Maven", OLDEST_MAVEN, maven().arg("--version"))?;
     run(maven().args(["--quiet", COPY, "-DincludeScope=runtime", "-DoutputDirectory=target/lib"]))?;
     // Before the compiler, which may run code of the jars.
-    verify(project, &work.join("target/lib"))?;
+    let jars = verify(project, &work.join("target/lib"))?;
     let keep = |name: &str| {
         let moved = fs::rename(work.join("target").join(name), launcher.with_file_name(name));
         moved.context(|| format!("target/{name} of the Maven project"))
@@ -45,11 +45,13 @@ pub(super) fn build(project: &Project<'_>, work: &Path, launcher: &Path) -> Resu
         run(maven().args(["--quiet", "compile"]))?;
         keep("classes")?;
     }
+    let needed = format!("{}\nlib/{}\n", java.display(), jars.join("\nlib/"));
     // By its path, since sudo has another PATH.
     let java = java.display().to_string().replace('\'', r"'\''");
     let script =
         format!("#!/bin/sh\nexec '{java}' -cp \"${{0%/*}}/classes:${{0%/*}}/lib/*\" \"$@\"\n");
     fs::write(launcher, script)
+        .and_then(|()| fs::write(launcher.with_file_name(NEEDED), needed))
         .and_then(|()| fs::set_permissions(launcher, Permissions::from_mode(0o755)))
         .context(|| format!("cannot write {}", launcher.display()))
 }
@@ -70,7 +72,8 @@ fn of_jdk(name: &str) -> PathBuf {
 }
 
 /// Checks that the named release is among the jars in `lib`, and that each has a known checksum.
-fn verify(project: &Project<'_>, lib: &Path) -> Result<()> {
+/// Returns their names.
+fn verify(project: &Project<'_>, lib: &Path) -> Result<Vec<String>> {
     let Project { dependency, version, sources, .. } = project;
     let artifact = dependency.rsplit('/').next().unwrap_or(dependency);
     if !lib.join(format!("{artifact}-{version}.jar")).is_file() {
@@ -81,16 +84,19 @@ fn verify(project: &Project<'_>, lib: &Path) -> Result<()> {
     }
     let (known, mut unknown) = (sources.text(CHECKSUMS).unwrap_or_default(), Vec::new());
     let failed = || format!("cannot read {}", lib.display());
+    let mut jars = Vec::new();
     for entry in fs::read_dir(lib).context(failed)? {
         let entry = entry.context(failed)?;
         let name = entry.file_name().to_string_lossy().into_owned();
         let sum = sha256(&fs::read(entry.path()).context(failed)?);
-        if !known.lines().any(|line| line.split_whitespace().eq([&sum, &name])) {
+        if known.lines().any(|line| line.split_whitespace().eq([&sum, &name])) {
+            jars.push(name);
+        } else {
             unknown.push((name, sum));
         }
     }
     if unknown.is_empty() {
-        return Ok(());
+        return Ok(jars);
     }
     unknown.sort();
     let lines: Vec<_> = unknown.iter().map(|(name, sum)| format!("{sum}  {name}")).collect();

@@ -13,13 +13,20 @@ use crate::error::Context as _;
 use crate::{Error, Result};
 use std::fs::{self, DirBuilder};
 use std::os::unix::fs::DirBuilderExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 pub(super) use sources::Sources;
 
 /// The file beside a built binary that has the digest of its sources.
 const DIGEST: &str = "sources.sha256";
+
+/// The file beside it that lists the other files that it needs, one path in a line.
+const NEEDED: &str = "needed.txt";
+
+/// The variables with which a tool may fail although it is installed.
+const SETTINGS: [&str; 5] =
+    ["JAVA_HOME", "JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", "MAVEN_OPTS", "GOROOT"];
 
 /// The most lines of a failed build that are shown.
 const LINES_MAX: usize = 20;
@@ -67,13 +74,23 @@ pub(super) fn digest_of(binary: &Path) -> Option<String> {
     fs::read_to_string(binary.with_file_name(DIGEST)).ok()
 }
 
+/// A file that a built binary needs, and that is gone.
+pub(super) fn missing_file(binary: &Path) -> Option<PathBuf> {
+    let needed = fs::read_to_string(binary.with_file_name(NEEDED)).ok()?;
+    needed.lines().map(|path| binary.with_file_name(path)).find(|path| !path.exists())
+}
+
 /// Checks that `command` runs, and prints a version of at least `least`.
 fn require(what: &str, least: &str, command: &mut Command) -> Result<()> {
     let program = command.get_program().to_string_lossy().into_owned();
+    let is_set =
+        |name: &&str| name.starts_with("GO") == (what == "Go") && std::env::var_os(name).is_some();
+    let set = SETTINGS.into_iter().filter(is_set).collect::<Vec<_>>().join(" and ");
+    let check = if set.is_empty() { set } else { format!("check {set}, or ") };
     let refusal = |why: &str| {
         Error::new(format!(
-            "the build needs {what} {least} or later, but {why}; install it, and put it first in \
-             the PATH"
+            "the build needs {what} {least} or later, but {why}; {check}install it, and put it \
+             first in the PATH"
         ))
     };
     let output = run(command).map_err(|e| refusal(&e.to_string()))?;
@@ -113,6 +130,19 @@ fn run(command: &mut Command) -> Result<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_build_is_incomplete_without_a_jar_or_its_java() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let [binary, jar, java] = ["server", "a.jar", "java"].map(|it| directory.path().join(it));
+        let needed = format!("a.jar\n{}", java.display());
+        fs::write(binary.with_file_name(NEEDED), needed).expect("written");
+        for file in [jar, java] {
+            assert_eq!(missing_file(&binary).as_ref(), Some(&file));
+            fs::write(file, "").expect("written");
+        }
+        assert_eq!(missing_file(&binary), None);
+    }
 
     #[test]
     fn the_versions_of_tools_are_read_and_compared() {
