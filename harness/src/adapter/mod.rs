@@ -328,7 +328,14 @@ impl Adapter {
             let mut source = self.inner.source.clone();
             source.name = format!("{}:{variant}", source.name);
             source.variants.push(variant.to_owned());
-            self.upgrade = Some(source.load()?.inner);
+            let upgraded = source.load()?.inner;
+            if format!("{:?}", upgraded.file.node) == format!("{:?}", self.inner.file.node) {
+                return Err(Error::new(format!(
+                    "an upgrade to `{variant}` changes nothing in the nodes of {}",
+                    self.name()
+                )));
+            }
+            self.upgrade = Some(upgraded);
         }
         Ok(self)
     }

@@ -140,3 +140,13 @@ fn a_node_that_starts_alone_has_to_show_that_it_leads() {
     assert!(error.message.contains("node.first_starts_alone: nothing shows"), "{error}");
     assert!(read(&format!("{node}operations:\n{WRITE}"), &[]).is_ok());
 }
+
+#[test]
+fn an_upgrade_has_to_change_the_nodes() {
+    let upgrade = |from, to| Adapter::load(from).expect("shipped").with_upgrade(Some(to));
+    assert!(upgrade("kafka:v4.0", "v4.4").expect("another release").has_upgrade());
+    for (from, to) in [("kafka", "v4.4"), ("etcd:v3.7", "v3.7")] {
+        let why = upgrade(from, to).expect_err("the same release").to_string();
+        assert!(why.contains("changes nothing"), "{why}");
+    }
+}
