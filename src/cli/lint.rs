@@ -7,9 +7,10 @@ use raftq_control::status;
 use raftq_controller::Reach;
 use raftq_core::rules::{self, Compiled, Diagnostic, Inputs, Report, SetArg, Source};
 use raftq_discover::offline::Offline;
-use raftq_experiment::{repeat, verdict};
+use raftq_experiment::{loads, repeat, verdict};
 use raftq_harness::adapter::{Adapter, of_scenario};
 use raftq_nemesis::allowed_faults::check_reach;
+use raftq_nemesis::cluster_host::check_offered;
 use raftq_results::outcome::BAD_INPUT;
 use raftq_scenario::{Replacements, Scenario};
 use serde_json::json;
@@ -216,7 +217,15 @@ fn rehearse(scenario: Source, path: &Path, sets: Vec<SetArg>) -> Result<Compiled
     scenario.adapter = of_scenario(&scenario.adapter, path);
     let adapter = scenario.load_adapter().map_err(|e| scenario.refuse_adapter(&e.to_string()))?;
     scenario.check_adapter(&adapter)?;
-    scenario.rehearse(adapter.protocol())
+    let compiled = scenario.rehearse(adapter.protocol())?;
+    // No error, since `run` may get another adapter.
+    let of_loads =
+        scenario.loads.iter().filter_map(|load| loads::check_offered(&adapter, load).err());
+    for why in of_loads.chain(check_offered(&compiled.table, &adapter).err()) {
+        let text = format!("{}: {why}", path.display());
+        status::put(&format!("raftq: warning: {}\n", shown(&text)));
+    }
+    Ok(compiled)
 }
 
 /// The groups of `--set` that some file mentions. Other files among many need not use them;

@@ -149,17 +149,9 @@ impl Experiment {
         })?;
         self.check_cluster()?;
         for load in &self.scenario.loads {
-            let missing = loads::missing(&self.adapter, load.workload, &load.mix);
-            if !missing.is_empty() {
-                let why = format!(
-                    "the workload {:?} needs {}, which the adapter {} does not offer",
-                    load.workload,
-                    missing.join(", "),
-                    self.adapter.name()
-                );
-                let help = "choose another workload or mix, or another adapter";
-                return Err(self.scenario.refuse_load(load, &why.to_lowercase(), help));
-            }
+            let help = "choose another workload or mix, or another adapter";
+            loads::check_offered(&self.adapter, load)
+                .map_err(|why| self.scenario.refuse_load(load, &why, help))?;
         }
         let rehearsal = self.scenario.rehearse(self.protocol())?;
         self.check_clients(&rehearsal.table)?;

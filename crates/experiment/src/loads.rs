@@ -305,6 +305,19 @@ fn mix(spec: &Spec, adapter: &Adapter) -> Vec<(Function, u32)> {
     own.filter(|&one| missing(adapter, spec.workload, &[one]).is_empty()).collect()
 }
 
+/// Says what a load needs, if the adapter does not have it.
+pub fn check_offered(adapter: &Adapter, load: &Spec) -> Result<(), String> {
+    let missing = missing(adapter, load.workload, &load.mix).join(", ");
+    if missing.is_empty() {
+        return Ok(());
+    }
+    let (workload, name) = (load.workload, adapter.name());
+    let why = format!(
+        "the workload {workload:?} needs {missing}, which the adapter {name} does not offer"
+    );
+    Err(why.to_lowercase())
+}
+
 /// The operations that a workload needs, and the adapter does not have.
 pub fn missing(
     adapter: &Adapter,
