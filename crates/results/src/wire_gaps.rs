@@ -130,6 +130,9 @@ impl CoverageOutcome {
         if self.percent_of_time >= 100.0 && self.unaccounted.iter().flatten().next().is_some() {
             return "not all readable".into();
         }
+        if self.percent_of_time >= 100.0 && self.messages == 0 {
+            return "nothing to read".into();
+        }
         format!("{:.1} % of the time readable", self.percent_of_time)
     }
 

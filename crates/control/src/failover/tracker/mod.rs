@@ -161,6 +161,10 @@ impl Tracker {
     /// All faults that are left have ended.
     pub(super) fn heal(&mut self, t: Nanos) {
         for (_, i) in self.active.drain() {
+            // The last fault that has ended may be older than one that never did.
+            if t < self.faults[i].start {
+                continue;
+            }
             self.faults[i].healed.get_or_insert(t);
             self.faults[i].end = Some(t);
         }
