@@ -26,6 +26,7 @@ ADAPTERS = [
     "ovsdb",
     "pysyncobj",
     "rabbitmq",
+    "ratis",
     "seaweedfs",
     "sofajraft",
     "vault:current-reads",
