@@ -71,6 +71,8 @@ public final class Main {
     options.getRaftOptions().setSyncMeta(true);
     options.setElectionTimeoutMs(settings.electionMs());
     options.getRaftOptions().setMaxElectionDelayMs(settings.electionMs());
+    // Equal by default, too. A candidate connects under its lock, so it must not wait any longer.
+    options.setRpcConnectTimeoutMs(settings.electionMs());
     if (settings.smallLog()) {
       options.setSnapshotIntervalSecs(1);
     }
