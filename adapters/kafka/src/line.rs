@@ -27,7 +27,7 @@ pub(crate) struct Node {
     pub(crate) index: i32,
     pub(crate) address: String,
     pub(crate) ports: Ports,
-    pub(crate) data: PathBuf,
+    data: PathBuf,
 }
 
 impl Node {

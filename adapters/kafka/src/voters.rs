@@ -1,12 +1,11 @@
 //! Lists, adds and removes voters. A voter is a node ID with the ID of its data directory.
 
 use crate::connection::{Connection, check};
-use crate::line::{Failure, Hello, Node};
+use crate::line::{Failure, Hello};
 use crate::status::{describe_quorum, leader_and_epoch};
-use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::add_raft_voter_request::Listener;
-use kafka_protocol::messages::describe_quorum_response::ReplicaState;
+use kafka_protocol::messages::describe_quorum_response::{PartitionData as Quorum, ReplicaState};
 use kafka_protocol::messages::{AddRaftVoterRequest, RemoveRaftVoterRequest};
 use serde::Serialize;
 use std::time::Duration;
@@ -28,19 +27,21 @@ pub(crate) fn list(connection: &mut Connection) -> Result<Vec<Voter>, Failure> {
     Ok(describe_quorum(connection)?.map(|it| voters(&it.current_voters)).unwrap_or_default())
 }
 
-fn voters(listed: &[ReplicaState]) -> Vec<Voter> {
+fn voters(all: &[ReplicaState]) -> Vec<Voter> {
+    all.iter().map(|it| Voter { id: it.replica_id.0, fetches: fetches(it, all) }).collect()
+}
+
+fn fetches(replica: &ReplicaState, all: &[ReplicaState]) -> bool {
     // The leader lists itself with its present time.
-    let now = listed.iter().map(|it| it.last_fetch_timestamp).max().unwrap_or_default();
-    let fetches =
-        |it: &ReplicaState| now.saturating_sub(it.last_fetch_timestamp) < FETCHES_WITHIN_MS;
-    listed.iter().map(|it| Voter { id: it.replica_id.0, fetches: fetches(it) }).collect()
+    let now = all.iter().map(|it| it.last_fetch_timestamp).max().unwrap_or_default();
+    now.saturating_sub(replica.last_fetch_timestamp) < FETCHES_WITHIN_MS
 }
 
 /// Asks the leader of a running node to make it a voter. Safe to repeat.
 pub(crate) fn join(own: &mut Connection, hello: &Hello, limit: Duration) -> Result<(), Failure> {
     let leader = leader_and_epoch(own)?.0.ok_or_else(|| Failure::not_done("it has no leader"))?;
     let mut leader = Connection::open(&hello.find(|it| it.index == leader)?.listener(), limit)?;
-    let (node, directory) = (&hello.node, stored_directory(&hello.node)?);
+    let (node, directory) = (&hello.node, present_directory(&mut leader, hello.node.index)?);
     // A node that has lost its disk replaces the voter that it was.
     if listed_directory(&mut leader, node.index)?.is_some_and(|it| it != directory) {
         remove(&mut leader, node.index)?;
@@ -85,19 +86,22 @@ pub(crate) fn remove(leader: &mut Connection, id: i32) -> Result<(), Failure> {
 
 /// The directory with which a node is a voter, if it is one.
 fn listed_directory(leader: &mut Connection, id: i32) -> Result<Option<Uuid>, Failure> {
-    let quorum = describe_quorum(leader).map_err(Failure::before_sending)?;
-    let voters = quorum.ok_or_else(|| Failure::not_done("it does not lead"))?.current_voters;
+    let voters = quorum_of(leader)?.current_voters;
     Ok(voters.iter().find(|it| it.replica_id.0 == id).map(|it| it.replica_directory_id))
 }
 
-/// Reads the ID from the node's directory, as `kafka-metadata-quorum add-controller` does.
-fn stored_directory(node: &Node) -> Result<Uuid, Failure> {
-    let path = node.data.join("metadata/meta.properties");
-    let failed = |why: &str| Failure::not_done(format!("{}: {why}", path.display()));
-    let text = std::fs::read_to_string(&path).map_err(|e| failed(&e.to_string()))?;
-    let id = text.lines().find_map(|line| line.strip_prefix("directory.id="));
-    let id = id.and_then(|it| Uuid::from_slice(&BASE64_URL_SAFE_NO_PAD.decode(it).ok()?).ok());
-    id.ok_or_else(|| failed("it has no valid `directory.id`"))
+/// The directory with which a node fetches now. Its files may be on a disk that only it can see.
+fn present_directory(leader: &mut Connection, id: i32) -> Result<Uuid, Failure> {
+    let quorum = quorum_of(leader)?;
+    let all = [quorum.current_voters, quorum.observers].concat();
+    let own = all.iter().filter(|it| it.replica_id.0 == id && fetches(it, &all));
+    let latest = own.max_by_key(|it| it.last_fetch_timestamp).map(|it| it.replica_directory_id);
+    latest.ok_or_else(|| Failure::not_done("the leader has had no fetch of it yet"))
+}
+
+fn quorum_of(leader: &mut Connection) -> Result<Quorum, Failure> {
+    let quorum = describe_quorum(leader).map_err(Failure::before_sending)?;
+    quorum.ok_or_else(|| Failure::not_done("it does not lead"))
 }
 
 #[cfg(test)]
