@@ -21,6 +21,9 @@ const POINTS_MAX: usize = 40;
 /// So many misses count as much as reaching a pair once.
 const MISSES: u16 = 4;
 
+/// After so many misses of its situation, a trace no longer comes before all other pairs.
+const TRACE_MISSES: u32 = 2;
+
 /// The most operations that fail in one episode.
 const ERRORS_MAX: usize = 6;
 
@@ -124,7 +127,12 @@ impl<'s> PairPicker<'s> {
     /// A situation whose file operations are not known. Those that take long come first.
     fn next_trace(&self) -> Option<(Situation, Aim)> {
         let is_due = |(at, fault): &&(Situation, Disturbance)| {
-            *fault == Disturbance::Trace && at.resumes() && self.turns(at.name(), *fault) == 0
+            let (reached, missed) = self.matrix.totals(at.name());
+            let may_come = reached > 0 || missed < TRACE_MISSES;
+            *fault == Disturbance::Trace
+                && at.resumes()
+                && may_come
+                && self.turns(at.name(), *fault) == 0
         };
         self.pairs.iter().rfind(is_due).map(|(at, fault)| (*at, Aim::Faults(vec![*fault])))
     }
@@ -260,9 +268,8 @@ mod tests {
     use raftq_common::file_operations::FileOperation;
     use std::collections::BTreeSet;
 
-    /// The first episodes at file points without a crash, if the runs have traced these operations.
-    fn episodes(traced: &[(Situation, Operation, &str)], count: usize) -> Vec<Vec<Attempt>> {
-        let profile = ClusterProfile {
+    fn profile() -> ClusterProfile {
+        ClusterProfile {
             nodes: 3,
             election_ms: 400,
             is_measured: true,
@@ -272,7 +279,23 @@ mod tests {
             background: Harm::None,
             workloads: [].into(),
             faults: Fault::all().filter(|it| *it != Fault::Defragment).collect(),
-        };
+        }
+    }
+
+    #[test]
+    fn a_situation_that_never_comes_does_not_hold_up_the_others() {
+        let (profile, at) = (profile(), Situation::SnapshotReceiver);
+        for (missed, is_first) in [(1, true), (2, false)] {
+            let mut matrix = Matrix::default();
+            matrix.cell_mut(at.name(), Disturbance::Trace.name()).missed = missed;
+            let picker = PairPicker::new(&profile, &MoveSelection::default(), &mut matrix, vec![]);
+            assert_eq!(picker.next_trace().is_some_and(|it| it.0 == at), is_first);
+        }
+    }
+
+    /// The first episodes at file points without a crash, if the runs have traced these operations.
+    fn episodes(traced: &[(Situation, Operation, &str)], count: usize) -> Vec<Vec<Attempt>> {
+        let profile = profile();
         let mut matrix = Matrix::default();
         for (at, operation, file) in traced {
             matrix.points.add(&FileOperation::new(*operation, file), at.name());
