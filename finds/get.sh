@@ -14,7 +14,7 @@ for name; do
         adapters/etcd/setup.sh 3.5.16 ||
             say "find: etcd 3.5.16 could not be installed, so there is no control"
         ;;
-    consul-* | nomad-* | ovsdb-* | rabbitmq-* | ratis-* | vault-*) get "${name%%-*}" ;;
+    consul-* | kafka-* | nomad-* | ovsdb-* | rabbitmq-* | ratis-* | vault-*) get "${name%%-*}" ;;
     nats-*) adapters/nats/setup.sh 2.12.1 ;;
     pysyncobj-*) adapters/pysyncobj/setup.sh 0.3.14 ;;
     esac
