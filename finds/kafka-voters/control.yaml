@@ -8,7 +8,7 @@ cluster: { adapter: kafka, nodes: 5, disk: ext4 }
 load:
   - { workload: set, clients: 5, keys: 1, rate: 20, sticky: true, timeout: 1s, mix: { add: 1 } }
   # These give up soon, and so fill the log of a leader that cannot commit.
-  - { workload: set, clients: 30, keys: 1, rate: 300, per_key: 5000, sticky: true, timeout: 100ms, mix: { add: 1 } }
+  - { workload: set, clients: 30, keys: 1, rate: 600, per_key: 5000, sticky: true, timeout: 50ms, mix: { add: 1 } }
 warm_up: 100ms
 steps:
   - { name: idle, load: pause }
