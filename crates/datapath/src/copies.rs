@@ -105,6 +105,7 @@ pub fn start(
     let whole = decoding.is_some() || tracer.is_some();
     let reader = Reader {
         sources: places.into_iter().enumerate().flat_map(sources).collect(),
+        all_open: clock::now_ns(),
         moved: places_in,
         relocated,
         missed_before: 0,
@@ -205,6 +206,9 @@ fn sources((site, place): (usize, Place)) -> impl Iterator<Item = Source> {
 
 struct Reader {
     sources: Vec<Source>,
+    /// Earlier copies are left out. Taps open one after the other, so they may show the beginning
+    /// of a connection without its first bytes.
+    all_open: Nanos,
     moved: Receiver<(usize, Place)>,
     relocated: Receiver<Relocation>,
     /// Packets that former sources have missed.
@@ -325,6 +329,7 @@ impl Reader {
         let arrival = |stamp| wall.arrival(stamp, clock::now_ns);
         let Self {
             sources,
+            all_open,
             entered,
             senders,
             nodes,
@@ -343,8 +348,9 @@ impl Reader {
             let (at, bytes) = (copied.at, copied.bytes);
             *read_until = at.max(*read_until);
             let mtu = if copied.len > *mtu { *mtu } else { 0 };
-            if let Ok(view) =
-                PacketView::parse(bytes, copied.len, mtu).map(|it| translations.apply(&it))
+            if at >= *all_open
+                && let Ok(view) =
+                    PacketView::parse(bytes, copied.len, mtu).map(|it| translations.apply(&it))
                 && entered.is_new(&view, copied.leaves)
                 && let Some((between, from)) = senders.of(at, &view, to_u16(*site))
             {

@@ -23,6 +23,15 @@ fn older_connections_of_grpc_are_a_gap() {
 }
 
 #[test]
+fn connections_that_begin_while_raftq_attaches_are_no_gap() {
+    let scratch = Scratch::new("rqunit").expect("a directory");
+    let mut command = Command::new("python3");
+    command.arg("-B").arg(super::root().join("tests/systems/proof/played/dialling.py"));
+    let (code, said, warned) = cli::printed(command.arg(RAFTQ).current_dir(scratch.path()));
+    assert_eq!(code, Some(0), "{said}{warned}");
+}
+
+#[test]
 fn retransmissions_of_an_earlier_cluster_are_not_judged() {
     ends("orphan.py", &[], 0, &[]);
     ends("orphan.py", &["control"], 1, &["both led in term 2"]);
