@@ -3,7 +3,7 @@
 use super::bounds::{Cluster, Credit, Promise};
 use super::checks::Act;
 use super::voters::may_be_unsent;
-use super::{Judge, Sent, directories, elections, quorums};
+use super::{Judge, Sent, directory_ids, elections, quorums};
 use crate::observe::Seen;
 use crate::wire::change::Form;
 use crate::wire::{Entry, Kind, Position, Quirks};
@@ -160,7 +160,7 @@ fn change_members(cluster: &mut Cluster, sent: &Sent, entry: Position, judge: &m
     }
     let changes = sent.seen.message.member_changes;
     let content = changes.last().filter(|_| changes.indexes().last() == Some(entry.index));
-    directories::change(cluster, sent, content);
+    directory_ids::change(cluster, sent, content);
 }
 
 /// Whether a message only repeats the voters that an earlier one has at an index. KRaft does so to

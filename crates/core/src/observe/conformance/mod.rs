@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! bounds.rs       what each node has promised, and what it may know
-//! voters.rs       who is known to have a vote; directories.rs: with which data directory
+//! voters.rs       who is known to have a vote; directory_ids.rs: with which data directory
 //! history.rs      the configurations in a log; configuration.rs: one; roster.rs: their members
 //! elections.rs, leaders.rs, followers.rs, quorums.rs   how a message changes all those
 //! checks/         the rules, in one list
@@ -23,7 +23,7 @@ mod accusations;
 mod bounds;
 mod checks;
 mod configuration;
-mod directories;
+mod directory_ids;
 mod elections;
 mod followers;
 mod history;
@@ -228,7 +228,7 @@ impl Conformance {
                 .map_or(quirks.shows_member_changes || may_stay, |it| !it),
             damaged: &self.damaged,
         };
-        directories::note(cluster, &sent);
+        directory_ids::note(cluster, &sent);
         let credit = match message.kind {
             Kind::VoteRequest | Kind::PreVoteRequest => elections::request(cluster, &sent, judge),
             Kind::VoteResponse => elections::response(cluster, &sent, judge),
@@ -244,7 +244,7 @@ impl Conformance {
             _ => followers::response(cluster, &sent, judge),
         };
         let has_no_vote = matches!(credit, Credit::Vote(_) | Credit::Copy { .. })
-            && directories::is_other(cluster, &sent, context.lives);
+            && directory_ids::is_other(cluster, &sent, context.lives);
         let credit = if has_no_vote { Credit::None } else { credit };
         cluster.adopt(&sent);
         if seen.is_withheld {

@@ -4,14 +4,14 @@
 //! calls.rs   calls that fail, and streams
 //! data.rs    content that is apart from its entries
 //! fit.rs     paths, values and calls that are not found
-//! pushes.rs  pushes of RESP 3 between responses, with their framing
+//! resp.rs    pushes of RESP 3 between responses, with their framing
 //! values.rs  the types of values, and the identities of nodes
 //! ```
 
 mod calls;
 mod data;
 mod fit;
-mod pushes;
+mod resp;
 mod values;
 
 use super::frames::{Frame, Interpreter};
