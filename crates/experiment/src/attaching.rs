@@ -110,6 +110,7 @@ impl RunState<'_> {
             left_out.extend_from_slice(&running.warnings);
         } else {
             left_out.drain(..).for_each(|sentence| self.say(&sentence));
+            left_out.extend(scenario.lost_small_log(&run.adapter));
         }
         let directory = self.directory.get().expect("the directory is made first");
         let [trace, pcap, wire] = [TRACE, PCAP, WIRE].map(|name| {

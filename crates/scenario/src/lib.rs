@@ -57,6 +57,8 @@ pub struct Scenario {
     pub about: Option<String>,
     /// The adapter, with its variant if any: `etcd`, `etcd:serializable`.
     pub adapter: String,
+    /// The variant that the file names, also if another adapter has replaced it.
+    variant: Option<String>,
     /// The variant that upgraded nodes are started with.
     pub upgrade_to: Option<String>,
     /// The Raft group whose roles and events the rules mean.
@@ -252,6 +254,21 @@ impl Scenario {
         }
     }
 
+    /// A warning if the file asks for frequent snapshots, and its adapter was replaced by one that
+    /// offers them, but is not asked to.
+    #[must_use]
+    pub fn lost_small_log(&self, adapter: &Adapter) -> Option<String> {
+        let has_it = |name: &str| name.split(':').any(|it| it == "small-log");
+        let is_lost = self.variant.as_deref().is_some_and(has_it) && !has_it(&self.adapter);
+        (is_lost && adapter.variants().any(has_it)).then(|| {
+            format!(
+                "--adapter has replaced the scenario's variant, so the run may have no snapshot; \
+                 pass --adapter {}:small-log",
+                self.adapter
+            )
+        })
+    }
+
     /// The same with another seed, from the files as they were read.
     pub fn with_seed(&self, seed: u64) -> Result<(Self, Report), Report> {
         Self { seed, ..self.clone() }.rehearsed()
@@ -373,9 +390,10 @@ impl Scenario {
             adapter_at: replace.adapter.is_none().then_some(cluster.adapter.span),
             // The variant belongs to the adapter of the file, not to that of the command line.
             adapter: replace.adapter.clone().unwrap_or_else(|| {
-                let variant = cluster.variant.map(|variant| format!(":{variant}"));
+                let variant = cluster.variant.as_ref().map(|variant| format!(":{variant}"));
                 cluster.adapter.value + &variant.unwrap_or_default()
             }),
+            variant: cluster.variant,
             nodes: replace.nodes.unwrap_or(cluster.nodes),
             topology: replace.topology.unwrap_or(cluster.topology),
             args,

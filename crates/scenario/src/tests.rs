@@ -222,3 +222,18 @@ fn limits_on_elections_are_a_key_or_a_check() {
     assert_eq!(limits("checks: [{ elections: { term_growth: 2 } }]"), Some(terms));
     assert!(refused(&format!("{LEAST}elections: {{ at_mots: 1 }}\n")).contains("at_most"));
 }
+
+#[test]
+fn another_adapter_without_the_small_log_gets_a_warning() {
+    let warning = |text: &str, adapter: Option<&str>| {
+        let replace = Replacements { adapter: adapter.map(Into::into), ..Replacements::default() };
+        let scenario = Scenario::read(Source::new("s.yaml", text), Path::new("s.yaml"), &replace);
+        let scenario = scenario.expect("a scenario");
+        scenario.lost_small_log(&scenario.load_adapter().expect("an adapter"))
+    };
+    let text = LEAST.replace("embedded", "embedded, variant: small-log");
+    assert!(warning(&text, Some("ratis")).is_some_and(|it| it.ends_with("ratis:small-log")));
+    assert_eq!(warning(&text, Some("ratis:small-log")), None);
+    assert_eq!(warning(&text, None), None);
+    assert_eq!(warning(LEAST, Some("ratis")), None);
+}
