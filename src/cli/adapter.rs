@@ -39,7 +39,7 @@ pub(super) enum AdapterCommand {
 
 pub(super) fn run(AdapterCommand::Check { adapter }: &AdapterCommand) -> ExitCode {
     match check(adapter) {
-        _ if interrupted() => {
+        Ok(_) if interrupted() => {
             status::put("raftq: interrupted; the nodes are stopped\n");
             ExitCode::from(INTERRUPTED)
         }
@@ -99,10 +99,10 @@ fn check(name: &str) -> Result<bool, Error> {
             })
         });
     adapter.erase_secrets(directory)?;
-    tried?;
     if interrupted() {
         return Ok(false);
     }
+    tried?;
     for path in adapter.not_found().iter().filter(|it| !failing.contains(&it.path)) {
         line("FAILS", &path.cause);
         is_right = false;
