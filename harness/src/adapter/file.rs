@@ -101,7 +101,7 @@ pub(super) struct AdapterFile {
 }
 
 /// The program that is started for each node.
-#[derive(Debug, Clone, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
 pub(super) struct NodeFields {
     /// The container image that has the program. It needs docker or podman.
     pub(super) image: Option<String>,
@@ -172,7 +172,7 @@ pub(super) struct NodeFields {
 }
 
 /// A command that runs where the node runs, with its environment and its log.
-#[derive(Debug, Clone, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
 pub(super) struct NodeCommand {
     /// The program and its arguments.
     #[schemars(length(min = 1))]

@@ -329,7 +329,7 @@ impl Adapter {
             source.name = format!("{}:{variant}", source.name);
             source.variants.push(variant.to_owned());
             let upgraded = source.load()?.inner;
-            if format!("{:?}", upgraded.file.node) == format!("{:?}", self.inner.file.node) {
+            if upgraded.file.node == self.inner.file.node {
                 return Err(Error::new(format!(
                     "an upgrade to `{variant}` changes nothing in the nodes of {}",
                     self.name()

@@ -5,7 +5,7 @@ use serde::Deserialize;
 use std::borrow::Cow;
 
 /// One port in `node.ports`.
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(untagged)]
 pub(super) enum Port {
     Same(u16),
