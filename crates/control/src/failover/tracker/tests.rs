@@ -192,3 +192,12 @@ fn the_healing_of_a_node_begins_with_its_order_and_some_faults_have_none() {
     act(&mut replaced, 0, "replace", false);
     assert_eq!(downtime(&replaced, (0.0, 6.0), 1), Took(6.0));
 }
+
+#[test]
+fn a_fault_does_not_end_before_its_start() {
+    let mut tracker = tracker();
+    report(&mut tracker, 0, "aaa");
+    tracker.begin(s(5), "kill", vec!["a".into()], true);
+    tracker.heal(s(3));
+    assert_eq!(tracker.rows(s(9), None, None)[0].lasted, MoreThan(4.0));
+}
