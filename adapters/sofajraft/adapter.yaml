@@ -39,6 +39,7 @@ protocol:
       ErrorResponse: other
       "": other
   vote_request: { term: 4, last: { term: 5, index: 6 }, pre_vote: 7 }
+  pre_vote_term: next
   append_entries:
     term: 4
     previous: { term: 5, index: 6 }

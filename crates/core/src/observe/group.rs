@@ -192,37 +192,10 @@ impl GroupState {
         if self.terms.len() >= MEMBERS_MAX && !self.terms.contains_key(&voter) {
             return;
         }
-        let known = self.terms.entry(voter).or_default();
-        if own > 0 && exact {
-            // A border that was reported late may have moved an earlier message to a later process.
-            let earlier = known.iter().filter(|adopted| adopted.incarnation < own);
-            let is_unstored = earlier.clone().all(|adopted| adopted.stored_term() <= term);
-            let hint = Variation::AsyncStorage.hint(is_unstored, context.quirks);
-            let is_async = context.quirks.has_async_storage;
-            let earlier = earlier
-                .filter_map(|it| if is_async { it.stored.as_ref() } else { Some(it.highest()) });
-            let earlier = earlier.filter(|(highest, seen)| {
-                *highest <= term
-                    || context.lives.place(seen).incarnation.is_some_and(|other| other < own)
-            });
-            if let Some((highest, before)) = earlier.max_by_key(|(highest, _)| *highest) {
-                context.alarms.made(Invariant::TermsHold);
-                if *highest > term {
-                    let now = keep.seen;
-                    let key = (voter.number(), u64::from(own));
-                    context.alarms.raise(Invariant::TermsHold, key, &[before, now], || {
-                        format!(
-                            "{} was in term {highest} at {}, and after its restart in term {term} \
-                             at {}, although raftq did not wipe it{}{hint}",
-                            context.names.sender(now),
-                            context.names.time(before.at),
-                            context.names.time(now.at),
-                            alarm_text::group(self.group),
-                        )
-                    });
-                }
-            }
+        if own > 0 && exact && self.compare_term(voter, own, term, keep.seen, context) {
+            context.alarms.made(Invariant::TermsHold);
         }
+        let known = self.terms.entry(voter).or_default();
         match known.iter_mut().find(|adopted| adopted.incarnation == own) {
             Some(adopted) if adopted.highest().0 >= term => {}
             Some(adopted) => adopted.rise(term, Arc::new(keep.seen.without_entries())),
@@ -243,6 +216,47 @@ impl GroupState {
         {
             adopted.stored = Some((term, Arc::new(keep.seen.without_entries())));
         }
+    }
+
+    /// Raises an alarm if an earlier process was in a later term than the process `own`, which is
+    /// in `term` at most. Returns whether the term of an earlier one is known.
+    pub(super) fn compare_term(
+        &self,
+        voter: Voter,
+        own: u32,
+        term: u64,
+        now: &Seen,
+        context: &mut Context<'_>,
+    ) -> bool {
+        let Some(known) = self.terms.get(&voter) else { return false };
+        // A border that was reported late may have moved an earlier message to a later process.
+        let earlier = known.iter().filter(|adopted| adopted.incarnation < own);
+        let is_unstored = earlier.clone().all(|adopted| adopted.stored_term() <= term);
+        let hint = Variation::AsyncStorage.hint(is_unstored, context.quirks);
+        let is_async = context.quirks.has_async_storage;
+        let earlier =
+            earlier.filter_map(|it| if is_async { it.stored.as_ref() } else { Some(it.highest()) });
+        let earlier = earlier.filter(|(highest, seen)| {
+            *highest <= term
+                || context.lives.place(seen).incarnation.is_some_and(|other| other < own)
+        });
+        let Some((highest, before)) = earlier.max_by_key(|(highest, _)| *highest) else {
+            return false;
+        };
+        if *highest > term {
+            let key = (voter.number(), u64::from(own));
+            context.alarms.raise(Invariant::TermsHold, key, &[before, now], || {
+                format!(
+                    "{} was in term {highest} at {}, and after its restart in term {term} at {}, \
+                     although raftq did not wipe it{}{hint}",
+                    context.names.sender(now),
+                    context.names.time(before.at),
+                    context.names.time(now.at),
+                    alarm_text::group(self.group),
+                )
+            });
+        }
+        true
     }
 
     /// The first message that shows the sender's process in a term above `term`, if it was seen

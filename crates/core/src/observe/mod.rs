@@ -377,6 +377,9 @@ impl Observer {
             self.unjudged += 1;
             return;
         }
+        if message.kind == Kind::PreVoteRequest {
+            self.pre_vote(seen);
+        }
         let Some(term) = adopted_term(message) else { return };
         self.names.learn(message.from, seen.from);
         let Some(id) = self.group(message.group) else { return };
@@ -464,6 +467,21 @@ impl Observer {
         self.index.insert(group, id);
         self.groups.push((GroupState::new(group), Logs::new(id)));
         Some(id)
+    }
+
+    /// A pre-vote shows the highest term that its sender can be in. It is often all that a
+    /// restarted node sends before it learns the present term.
+    fn pre_vote(&mut self, seen: &Seen) -> Option<()> {
+        let asked = seen.message.term.filter(|term| *term > 0)?;
+        let term = asked - u64::from(self.quirks.pre_vote_has_next_term());
+        let place = self.lives.place(seen);
+        let restarted = place.incarnation.filter(|it| *it > 0)?;
+        let (state, _) = &mut self.groups[*self.index.get(&seen.message.group)? as usize];
+        let voter = state.voter(seen, place)?;
+        let Self { names, lives, alarms, .. } = self;
+        let context = &mut Context { names, lives, alarms, quirks: self.quirks };
+        state.compare_term(voter, restarted, term, seen, context);
+        Some(())
     }
 
     /// Notes that a node has lost the groups that it had in memory.

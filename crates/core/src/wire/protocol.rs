@@ -108,6 +108,9 @@ pub struct Quirks {
     /// A candidate may ask for votes before it has stored its own, which it counts only after that.
     #[serde(skip_serializing_if = "is_zero")]
     pub stores_own_vote_late: bool,
+    /// The description says that a pre-vote asks about the term after its sender's.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub pre_votes_ask_ahead: bool,
     /// Followers fetch entries, as in KRaft. A fetch is a response to an append, with the last
     /// entry of its sender as `previous`. A heartbeat that refuses it orders a truncation.
     #[serde(skip_serializing_if = "is_zero")]
@@ -152,6 +155,7 @@ impl Quirks {
         has_follower_snapshots: false,
         has_async_storage: false,
         stores_own_vote_late: false,
+        pre_votes_ask_ahead: false,
         followers_pull: false,
         quorums: None,
         unchecked: Invariants::NONE,
@@ -183,6 +187,12 @@ impl Quirks {
     #[must_use]
     pub const fn stands_in_present_term(self) -> bool {
         self.followers_pull
+    }
+
+    /// Whether a pre-vote is known to have the term after its sender's, and not that term itself.
+    #[must_use]
+    pub const fn pre_vote_has_next_term(self) -> bool {
+        self.pre_votes_ask_ahead || !(self.is_described || self.stands_in_present_term())
     }
 
     /// Whether followers get missing entries by messages that are not appends, as in NATS.

@@ -104,6 +104,26 @@ fn a_candidate_of_hashicorp_may_lose_its_own_vote_until_it_has_used_it() {
 }
 
 #[test]
+fn a_pre_vote_shows_a_lost_term() {
+    let described = |key| described::from_yaml(&format!("{DESCRIPTION}{key}")).expect("valid");
+    for (protocol, lowest) in [
+        (described(""), 3),
+        (described("pre_vote_term: current"), 3),
+        (described("pre_vote_term: next"), 4),
+        (protocols::kraft::PROTOCOL, 3),
+        (protocols::hashicorp::PROTOCOL, 4),
+        (protocols::embedded::PROTOCOL, 4),
+    ] {
+        for (asked, between) in (1..6).flat_map(|it| [(it, "start n2\n"), (it, "")]) {
+            let script = format!("n2>n1 refused 3\n{between}n2>n3 prevote {asked} last 2/2");
+            let is_lost = asked < lowest && !between.is_empty();
+            let wanted = Vec::from_iter(is_lost.then_some(Invariant::TermsHold));
+            assert_eq!(violated(&watch_with(&script, protocol.quirks)), wanted, "{script}");
+        }
+    }
+}
+
+#[test]
 fn a_follower_may_send_a_snapshot() {
     let key = "quirks: [follower_snapshots]";
     let script = |first| format!("{ELECTED}; {first}; n1>n3 append 2 at 2/2 + 3/2b");

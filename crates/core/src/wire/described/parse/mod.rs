@@ -32,7 +32,7 @@ use serde_json::Value;
 use std::collections::BTreeSet;
 
 /// The keys at the top, besides those of a scope and the kinds of messages.
-const KEYS: [&str; 14] = [
+const KEYS: [&str; 15] = [
     "decoder",
     "name",
     "framing",
@@ -47,6 +47,7 @@ const KEYS: [&str; 14] = [
     "response",
     "optional",
     "other_connections",
+    "pre_vote_term",
 ];
 
 /// The invariants that count the votes of a majority.
@@ -302,7 +303,10 @@ fn read(parser: &mut Parser<'_>) -> Option<Description> {
     }
     let flags = [("true", true), ("false", false)];
     let others = top.get("other_connections").and_then(|it| parser.word(&it, &flags));
+    let terms = [("next", true), ("current", false)];
+    let is_next = top.get("pre_vote_term").and_then(|it| parser.word(&it, &terms));
     let quirks = Quirks {
+        pre_votes_ask_ahead: is_next == Some(true),
         unchecked: parser.unchecked(),
         is_described: true,
         has_witnesses: parser.has_quirk("witnesses"),
