@@ -140,9 +140,14 @@ fn a_log_keeps_what_was_acknowledged() {
 
 #[test]
 fn a_node_does_not_stand_in_a_term_in_which_it_has_followed() {
-    let said = "n2 followed the leader of term 2 at 6.000 s, and after its restart stood for \
-                election in that term at 9.000 s";
-    violates(&after("start n2; n2>n3 prevote 2 last 3/2"), Invariant::TermsHold, &[6, 9], said);
+    let said = "n3 followed the leader of term 2 at 9.000 s, and after its restart stood for \
+                election in that term at 11.000 s";
+    let followed = "n1>n3 append 2 at 1/1 + 2/2a commit 1; n3>n1 took 2 2";
+    let script = after(&format!("{followed}; start n3; n3>n2 vote 2 last 2/2"));
+    violates(&script, Invariant::TermsHold, &[9, 11], said);
+    let said = "n2 was in term 2 at 4.000 s, and after its restart in term 1 at 9.000 s, although \
+                raftq did not wipe it";
+    violates(&after("start n2; n2>n3 prevote 2 last 3/2"), Invariant::TermsHold, &[4, 9], said);
     healthy(&after("n2>n3 prevote 2 last 3/2"));
 }
 

@@ -248,13 +248,12 @@ fn a_restarted_member_that_is_in_a_lower_term_is_seen() {
         n2>n3 refused 6 @2
         end n2
         start n2
-        n2>n1 prevote 6 last 1/1
         n2>n1 vote 6 last 1/1
         n2>n3 alive 6
         ",
         Invariant::TermsHold,
-        &[1, 6],
-        "n2 was in term 7 at 1.000 s, and after its restart in term 6 at 6.000 s, although raftq \
+        &[1, 5],
+        "n2 was in term 7 at 1.000 s, and after its restart in term 6 at 5.000 s, although raftq \
          did not wipe it",
     );
 }

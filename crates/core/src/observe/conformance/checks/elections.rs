@@ -53,10 +53,8 @@ pub(super) fn new_term(facts: &Facts<'_>, act: Act<'_>, found: &mut Findings) {
     if facts.quirks.stands_in_present_term() {
         return;
     }
-    // An unknown system may ask for pre-votes with its present term.
-    let asked = sent.term.or(sent.seen.message.term.filter(|_| !facts.quirks.is_described));
     let incarnation = |seen: &Seen| facts.lives.place(seen).incarnation;
-    let Some((term, now)) = asked.zip(incarnation(&sent.seen)) else { return };
+    let Some((term, now)) = sent.term.zip(incarnation(&sent.seen)) else { return };
     let followed = promises(facts).map(|it| it.0).find(|it| {
         it.term == term
             && it.seen.message.kind.is_response()
