@@ -10,11 +10,14 @@ for name; do
     etcd-20418) adapters/etcd/setup.sh 3.5.16 && adapters/etcd/setup.sh sid ;;
     etcd-first-start | etcd-streams) get etcd:v3.7 ;;
     hashicorp-vote) get hashicorp:v1.7 ;;
+    sofajraft-vote) get sofajraft:v1.4.0 && get sofajraft ;;
     etcd-*)
         adapters/etcd/setup.sh 3.5.16 ||
             say "find: etcd 3.5.16 could not be installed, so there is no control"
         ;;
-    consul-* | kafka-* | nomad-* | ovsdb-* | rabbitmq-* | ratis-* | vault-*) get "${name%%-*}" ;;
+    consul-* | kafka-* | nomad-* | ovsdb-* | rabbitmq-* | ratis-* | sofajraft-* | vault-*)
+        get "${name%%-*}"
+        ;;
     nats-*) adapters/nats/setup.sh 2.12.1 ;;
     pysyncobj-*) adapters/pysyncobj/setup.sh 0.3.14 ;;
     esac
