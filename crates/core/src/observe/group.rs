@@ -246,9 +246,19 @@ impl GroupState {
         if *highest > term {
             let key = (voter.number(), u64::from(own));
             context.alarms.raise(Invariant::TermsHold, key, &[before, now], || {
+                let is_pre_vote = now.message.kind == Kind::PreVoteRequest;
+                let is_bound = is_pre_vote && !context.quirks.pre_vote_has_next_term();
+                let bound = if is_bound { " or lower" } else { "" };
+                let rests_on_key = context.quirks.pre_votes_ask_ahead && *highest - 1 == term;
+                let assumption = if is_pre_vote && rests_on_key {
+                    "; raftq assumes that a pre-vote has its sender's term plus one, because the \
+                     description has `pre_vote_term: next`"
+                } else {
+                    ""
+                };
                 format!(
-                    "{} was in term {highest} at {}, and after its restart in term {term} at {}, \
-                     although raftq did not wipe it{}{hint}",
+                    "{} was in term {highest} at {}, and after its restart in term {term}{bound} \
+                     at {}, although raftq did not wipe it{}{hint}{assumption}",
                     context.names.sender(now),
                     context.names.time(before.at),
                     context.names.time(now.at),

@@ -124,6 +124,23 @@ fn a_pre_vote_shows_a_lost_term() {
 }
 
 #[test]
+fn an_alarm_about_a_pre_vote_names_what_it_assumes() {
+    for (declared, asked, term, names_key) in [
+        ("next", 3, "in term 2 at", true),
+        ("next", 2, "in term 1 at", false),
+        ("current", 2, "in term 2 or lower at", false),
+    ] {
+        let description = format!("{DESCRIPTION}pre_vote_term: {declared}");
+        let script = format!("n2>n1 refused 3\nstart n2\nn2>n3 prevote {asked} last 2/2");
+        let quirks = described::from_yaml(&description).expect("valid").quirks;
+        let observer = watch_with(&script, quirks);
+        let text = &observer.alarms()[0].said;
+        assert!(text.contains(term), "{text}");
+        assert_eq!(text.contains("pre_vote_term"), names_key, "{text}");
+    }
+}
+
+#[test]
 fn a_follower_may_send_a_snapshot() {
     let key = "quirks: [follower_snapshots]";
     let script = |first| format!("{ELECTED}; {first}; n1>n3 append 2 at 2/2 + 3/2b");
