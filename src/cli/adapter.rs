@@ -7,7 +7,7 @@ use raftq_common::text::on_terminal;
 use raftq_control::status;
 use raftq_experiment::signal_watch::Listening;
 use raftq_experiment::{leader, loads};
-use raftq_harness::adapter::Adapter;
+use raftq_harness::adapter::{Adapter, SMALL_LOG};
 use raftq_harness::cluster::{Cluster, Options, Topology};
 use raftq_harness::workloads;
 use raftq_hunt::snapshot_check::{self, Seen};
@@ -110,7 +110,7 @@ fn check(name: &str) -> Result<bool, Error> {
     for unmatched in adapter.unmatched() {
         line("warning", &unmatched.to_string());
     }
-    if !works.contains("compact") && adapter.variants().all(|it| it != "small-log") {
+    if !works.contains("compact") && adapter.variants().all(|it| it != SMALL_LOG) {
         missing.push("snapshots (`compact`, or a variant `small-log`)".into());
     } else if is_right {
         try_snapshot(name, &directory.join("snapshot"));
@@ -153,7 +153,7 @@ fn allowed(adapter: &Adapter, works: &BTreeSet<String>) {
     let has_rest = |name: &str| match name {
         "watch" | "ids" => has_workload(name),
         "workloads" => ["txn", "lock"].into_iter().all(has_workload),
-        "snapshot" => adapter.variants().any(|it| it == "small-log"),
+        "snapshot" => adapter.variants().any(|it| it == SMALL_LOG),
         "membership" | "upgrade" => works.contains("add"),
         "watched" => adapter.protocol().is_some(),
         _ => true,

@@ -1,5 +1,6 @@
 //! What the scenarios in `tests/scenarios/` need from an adapter.
 
+use raftq_harness::adapter::SMALL_LOG;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The operations and `admin` requests of each scenario. They come from the table in the adapters'
@@ -16,7 +17,7 @@ pub(crate) fn of_shipped_scenarios() -> BTreeMap<String, BTreeSet<String>> {
         let cells: Vec<&str> = row.split('|').skip(1).collect();
         let own = words(cells[1]).into_iter().chain(words(cells[2]));
         let own: BTreeSet<String> =
-            own.filter(|word| word != "small-log" && word != "compact").collect();
+            own.filter(|word| word != SMALL_LOG && word != "compact").collect();
         for name in words(cells[0]) {
             needs.insert(name, own.clone());
         }

@@ -18,14 +18,11 @@ use raftq_common::host_fault::FileSystem;
 use raftq_core::rules::table::steps::STEPS_MAX;
 use raftq_core::wire::{Kind, Protocol};
 use raftq_experiment::running::{Running, Wanted};
-use raftq_harness::adapter::{Adapter, in_full, shipped};
+use raftq_harness::adapter::{Adapter, SMALL_LOG, in_full, shipped};
 use raftq_scenario::Scenario;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
-
-/// The variant with frequent snapshots.
-const SMALL_LOG: &str = "small-log";
 
 /// The variant with short timeouts.
 const QUICK: &str = "quick";

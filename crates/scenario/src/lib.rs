@@ -29,7 +29,7 @@ use raftq_core::wire::{Protocol, protocols};
 use raftq_core::yaml::diagnostic::{Diagnostic, FileId, Sink, Span};
 use raftq_core::yaml::document;
 use raftq_core::yaml::reader::Reader;
-use raftq_harness::adapter::Adapter;
+use raftq_harness::adapter::{Adapter, SMALL_LOG};
 use raftq_harness::clients::Sticky;
 use raftq_harness::history::Function;
 use raftq_harness::workloads::{Settings, Workload};
@@ -258,12 +258,12 @@ impl Scenario {
     /// offers them, but is not asked to.
     #[must_use]
     pub fn lost_small_log(&self, adapter: &Adapter) -> Option<String> {
-        let has_it = |name: &str| name.split(':').any(|it| it == "small-log");
+        let has_it = |name: &str| name.split(':').any(|it| it == SMALL_LOG);
         let is_lost = self.variant.as_deref().is_some_and(has_it) && !has_it(&self.adapter);
         (is_lost && adapter.variants().any(has_it)).then(|| {
             format!(
                 "--adapter has replaced the scenario's variant, so the run may have no snapshot; \
-                 pass --adapter {}:small-log",
+                 pass --adapter {}:{SMALL_LOG}",
                 self.adapter
             )
         })

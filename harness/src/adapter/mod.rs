@@ -145,6 +145,9 @@ impl NodePlace {
     }
 }
 
+/// The variant with frequent snapshots.
+pub const SMALL_LOG: &str = "small-log";
+
 /// The adapter of one Raft implementation, loaded and checked. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Adapter {
