@@ -3,8 +3,9 @@
 //!
 //! If nothing needs their data, the kernel only counts them (`kernel/packets/tap/`). Otherwise
 //! their copies are read in the order in which the packets arrived, a little later, and their Raft
-//! messages go to the watcher. Packets that are also queued have copies, too. If the kernel has no
-//! room for a copy, that is counted, and the observation is incomplete.
+//! messages go to the watcher. Packets that are also queued have copies, too. A burst waits in a
+//! backlog. If the kernel still has no room for a copy, that is counted, and the observation is
+//! incomplete.
 
 use super::arrived::Arrived;
 use super::capture::Tracer;
@@ -35,6 +36,13 @@ use std::thread::JoinHandle;
 /// How often copies are read, and how often counters.
 const ROUND: Nanos = Nanos::from_millis(10);
 const ROUND_OF_COUNTERS: Nanos = Nanos::from_millis(40);
+
+/// The most memory for copies that wait outside the rings. After a partition, etcd 3.6 sends a
+/// follower the same entries hundreds of times, and leaves this thread little CPU meanwhile.
+const BACKLOG_MAX: usize = 128 << 20;
+
+/// The bytes that are decoded between two checks for rings that fill up.
+const BATCH: usize = 64 << 10;
 
 /// The thread that reads the copies. Dropping this ends it.
 #[derive(Debug)]
@@ -197,11 +205,13 @@ struct Source {
     mtu: u32,
     /// Until this time all its packets are read.
     read_until: Nanos,
+    /// Whether its site has newer taps.
+    is_replaced: bool,
 }
 
 fn sources((site, place): (usize, Place)) -> impl Iterator<Item = Source> {
-    let mtu = place.mtu;
-    place.taps.into_iter().map(move |tap| Source { site, tap, mtu, read_until: Nanos::ZERO })
+    let (mtu, read_until) = (place.mtu, Nanos::ZERO);
+    place.taps.into_iter().map(move |tap| Source { site, tap, mtu, read_until, is_replaced: false })
 }
 
 struct Reader {
@@ -273,15 +283,7 @@ impl Reader {
                 self.senders.relocate(identity);
                 self.decoding.iter_mut().for_each(|it| it.reader().add_peers(&endpoints));
             }
-            while let Ok((site, place)) = self.moved.try_recv() {
-                let (gone, stay) = self.sources.drain(..).partition(|s| s.site == site);
-                self.sources = stay;
-                let lost = |mut source: Source| source.tap.lost().unwrap_or_default();
-                self.missed_before += Vec::into_iter(gone).map(lost).sum::<u64>();
-                self.sources.extend(sources((site, place)));
-                // The new ones copy everything.
-                self.short.clear();
-            }
+            self.follow_moves();
             if over {
                 break;
             }
@@ -292,13 +294,34 @@ impl Reader {
         }
     }
 
+    /// Adds the taps of sites that have moved. Their former taps stay until their backlog is read.
+    fn follow_moves(&mut self) {
+        while let Ok((site, place)) = self.moved.try_recv() {
+            for source in &mut self.sources {
+                source.is_replaced |= source.site == site;
+            }
+            self.sources.extend(sources((site, place)));
+            // The new ones copy everything.
+            self.short.clear();
+        }
+        let is_done = |source: &mut Source| source.is_replaced && source.tap.backlog_bytes() == 0;
+        for mut gone in self.sources.extract_if(.., is_done) {
+            self.missed_before += gone.tap.lost().unwrap_or_default();
+        }
+    }
+
     /// Reads all copies of packets that arrived by `until`, in the order of their arrival. With
     /// `now`, it stops where the kernel may still hold an earlier copy: a busy host hands them over
     /// late, and a response must not be read after the message that it has caused.
     fn read(&mut self, until: Nanos, now: Option<Nanos>) {
         let wall = self.wall;
         let arrival = |stamp| wall.arrival(stamp, clock::now_ns);
+        let mut batch_left = 0;
         loop {
+            if batch_left == 0 {
+                self.make_room(arrival);
+                batch_left = BATCH;
+            }
             // The source of the earliest packet, and the time up to which no other one has any.
             let (mut first, mut next, mut until) = (None, until, until);
             for (i, source) in self.sources.iter_mut().enumerate() {
@@ -319,12 +342,22 @@ impl Reader {
                 }
             }
             let Some((_, first)) = first.filter(|(at, _)| *at <= until) else { return };
-            self.read_source(first, next.min(until));
+            self.read_source(first, next.min(until), &mut batch_left);
         }
     }
 
-    /// Reads the copies of one source up to a time.
-    fn read_source(&mut self, i: usize, until: Nanos) {
+    /// Empties the rings that fill up, as far as the backlog has room.
+    fn make_room(&mut self, arrival: impl Fn(Nanos) -> Nanos) {
+        let mut used: usize = self.sources.iter().map(|source| source.tap.backlog_bytes()).sum();
+        for Source { tap, .. } in self.sources.iter_mut().filter(|source| !source.is_replaced) {
+            let before = tap.backlog_bytes();
+            tap.make_room(BACKLOG_MAX - used, &arrival);
+            used += tap.backlog_bytes() - before;
+        }
+    }
+
+    /// Reads the copies of one source up to a time, or until no bytes of the batch are left.
+    fn read_source(&mut self, i: usize, until: Nanos, batch_left: &mut usize) {
         let (wall, (start, counted)) = (self.wall, self.orders.times());
         let arrival = |stamp| wall.arrival(stamp, clock::now_ns);
         let Self {
@@ -343,9 +376,12 @@ impl Reader {
             translations,
             ..
         } = self;
-        let Source { tap, mtu, site, read_until } = &mut sources[i];
-        while let Some(copied) = tap.peek(arrival).filter(|copied| copied.at <= until) {
+        let Source { tap, mtu, site, read_until, .. } = &mut sources[i];
+        while *batch_left > 0
+            && let Some(copied) = tap.peek(arrival).filter(|copied| copied.at <= until)
+        {
             let (at, bytes) = (copied.at, copied.bytes);
+            *batch_left = batch_left.saturating_sub(bytes.len());
             *read_until = at.max(*read_until);
             let mtu = if copied.len > *mtu { *mtu } else { 0 };
             if at >= *all_open
@@ -452,6 +488,8 @@ impl Reader {
         if missed > self.arrived.missed.get() {
             self.arrived.missed.set(missed);
             if let Some(decoding) = &mut self.decoding {
+                // The loss may have happened at the end of a long round.
+                decoding.doubt_until(clock::now_ns());
                 decoding.reader().mark_gap(now, false);
             }
         }

@@ -95,8 +95,7 @@ impl BlockRing {
                 Some((_, 0)) => self.give_back(),
                 Some(next) => break next,
                 None => {
-                    let status = self.status().load(Ordering::Acquire);
-                    if status & libc::TP_STATUS_USER == 0 {
+                    if !self.is_handed_over(0) {
                         return None;
                     }
                     // SAFETY: the kernel has handed over the block that begins here, and changes
@@ -142,6 +141,10 @@ impl BlockRing {
         count.load(Ordering::Acquire) == 0
     }
 
+    pub(super) fn is_quarter_full(&self) -> bool {
+        self.is_handed_over(self.blocks / 4)
+    }
+
     /// Goes on to the packet after that of [`Self::peek`].
     #[expect(unsafe_code, reason = "reads shared memory")]
     pub(super) fn advance(&mut self) {
@@ -172,21 +175,32 @@ impl BlockRing {
     }
 
     /// The present block.
-    #[expect(unsafe_code, reason = "an address in the ring")]
     fn block(&self) -> *const tpacket_block_desc {
-        // SAFETY: `block` is less than the number of blocks that are mapped.
-        unsafe { self.ring.as_ptr().byte_add(self.block * self.size).cast_const().cast() }
+        self.block_ahead(0)
     }
 
-    /// Who has the present block.
+    /// The block that comes so many after the present one.
+    #[expect(unsafe_code, reason = "an address in the ring")]
+    fn block_ahead(&self, ahead: usize) -> *const tpacket_block_desc {
+        let block = (self.block + ahead) % self.blocks;
+        // SAFETY: `block` is less than the number of blocks that are mapped.
+        unsafe { self.ring.as_ptr().byte_add(block * self.size).cast_const().cast() }
+    }
+
+    /// Who has that block.
     #[expect(unsafe_code, reason = "the kernel and this process use it by turns")]
-    fn status(&self) -> &AtomicU32 {
+    fn status(&self, ahead: usize) -> &AtomicU32 {
+        let block = self.block_ahead(ahead);
         // SAFETY: an aligned word of the mapped ring, which both sides only use atomically.
-        unsafe { &*(&raw const (*self.block()).hdr.bh1.block_status).cast::<AtomicU32>() }
+        unsafe { &*(&raw const (*block).hdr.bh1.block_status).cast::<AtomicU32>() }
+    }
+
+    fn is_handed_over(&self, ahead: usize) -> bool {
+        self.status(ahead).load(Ordering::Acquire) & libc::TP_STATUS_USER != 0
     }
 
     fn give_back(&mut self) {
-        self.status().store(libc::TP_STATUS_KERNEL, Ordering::Release);
+        self.status(0).store(libc::TP_STATUS_KERNEL, Ordering::Release);
         self.block = (self.block + 1) % self.blocks;
         self.next = None;
     }

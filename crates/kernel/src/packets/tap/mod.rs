@@ -5,18 +5,23 @@
 //! ring.rs     a tap that is a BPF program; program.rs: its code; flows.rs: its counters
 //! blocks.rs   a tap without BPF, which copies headers to count packets
 //! socket.rs   the packet socket that both may use
+//! backlog.rs  copies that wait outside the ring during a burst
 //! ```
 
+mod backlog;
 mod blocks;
 mod filter;
 mod flows;
 mod program;
 mod ring;
 mod socket;
+#[cfg(test)]
+mod tests;
 
 use crate::net::links;
 use crate::net::netns::NetNs;
 use crate::net::topology::{Family, Hook, Site, ips};
+use backlog::Backlog;
 use blocks::BlockRing;
 pub use filter::SHORT_MAX;
 use filter::{Filter, HEADERS, WHOLE};
@@ -35,12 +40,46 @@ const MEMORY: usize = 64 << 20;
 
 /// Observes one address family at one device, or at all devices of a bridge.
 #[derive(Debug)]
-pub struct Tap(Method);
+pub struct Tap {
+    method: Method,
+    /// Its copies are older than those in the ring.
+    backlog: Backlog,
+}
 
 #[derive(Debug)]
 enum Method {
     Ring(Ring),
     Blocks(BlockRing),
+}
+
+impl Method {
+    fn peek(&mut self, arrival: impl FnOnce(Nanos) -> Nanos) -> Option<Copied<'_>> {
+        match self {
+            Self::Ring(ring) => ring.peek(),
+            Self::Blocks(blocks) => blocks.peek(arrival),
+        }
+    }
+
+    fn advance(&mut self) {
+        match self {
+            Self::Ring(ring) => ring.advance(),
+            Self::Blocks(blocks) => blocks.advance(),
+        }
+    }
+
+    fn is_empty(&self) -> bool {
+        match self {
+            Self::Ring(ring) => ring.is_empty(),
+            Self::Blocks(blocks) => blocks.is_empty(),
+        }
+    }
+
+    fn is_quarter_full(&self) -> bool {
+        match self {
+            Self::Ring(ring) => ring.is_quarter_full(),
+            Self::Blocks(blocks) => blocks.is_quarter_full(),
+        }
+    }
 }
 
 /// A copied packet.
@@ -153,39 +192,50 @@ impl Tap {
             log::debug!("packets are observed without BPF ({e})");
             BlockRing::open(filter, device.0, bytes).map(Method::Blocks)
         };
-        with_bpf.or_else(without).map(Self)
+        with_bpf.or_else(without).map(|method| Self { method, backlog: Backlog::default() })
     }
 
     /// The next packet, if the kernel has handed it over. `arrival` converts a time of the wall
     /// clock to the monotonic clock.
     #[must_use]
     pub fn peek(&mut self, arrival: impl FnOnce(Nanos) -> Nanos) -> Option<Copied<'_>> {
-        match &mut self.0 {
-            Method::Ring(ring) => ring.peek(),
-            Method::Blocks(blocks) => blocks.peek(arrival),
-        }
+        self.backlog.first().or_else(|| self.method.peek(arrival))
     }
 
     /// Whether all copies are read, also those that the kernel has not handed over yet.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        match &self.0 {
-            Method::Ring(ring) => ring.is_empty(),
-            Method::Blocks(blocks) => blocks.is_empty(),
-        }
+        self.backlog.first().is_none() && self.method.is_empty()
     }
 
     /// Goes on to the packet after the one that [`Tap::peek`] has returned.
     pub fn advance(&mut self) {
-        match &mut self.0 {
-            Method::Ring(ring) => ring.advance(),
-            Method::Blocks(blocks) => blocks.advance(),
+        if !self.backlog.pop() {
+            self.method.advance();
         }
+    }
+
+    /// If the ring is filling up, moves its copies into at most `spare` more bytes of ordinary
+    /// memory. That is much faster than decoding them. [`Tap::peek`] returns them as before.
+    pub fn make_room(&mut self, spare: usize, arrival: impl Fn(Nanos) -> Nanos) {
+        if !self.method.is_quarter_full() {
+            return;
+        }
+        let limit = self.backlog.memory() + spare;
+        while self.method.peek(&arrival).is_some_and(|copied| self.backlog.push(copied, limit)) {
+            self.method.advance();
+        }
+    }
+
+    /// The memory of the unread copies that [`Tap::make_room`] has moved.
+    #[must_use]
+    pub const fn backlog_bytes(&self) -> usize {
+        self.backlog.memory()
     }
 
     /// The packets since the last call that were not copied, because nothing reads their data.
     pub fn counted(&mut self) -> io::Result<Vec<Counted>> {
-        match &mut self.0 {
+        match &mut self.method {
             Method::Ring(ring) if !ring.is_whole => ring.flows.counted(),
             _ => Ok(Vec::new()),
         }
@@ -194,7 +244,7 @@ impl Tap {
     /// From now on copies only the first bytes of packets from these senders to these receivers, at
     /// most [`SHORT_MAX`].
     pub fn shorten(&mut self, connections: &[(Endpoint, Endpoint)]) -> io::Result<()> {
-        match &mut self.0 {
+        match &mut self.method {
             Method::Ring(ring) => ring.flows.replace(connections),
             Method::Blocks(blocks) => blocks.shorten(connections),
         }
@@ -202,7 +252,7 @@ impl Tap {
 
     /// How many packets were left out so far, because there was no room for their copies.
     pub fn lost(&mut self) -> io::Result<u64> {
-        match &mut self.0 {
+        match &mut self.method {
             Method::Ring(ring) => Ok(ring.lost()),
             Method::Blocks(blocks) => blocks.lost(),
         }
@@ -215,5 +265,6 @@ pub fn check(ns: &NetNs) -> io::Result<bool> {
     let ports = BTreeSet::from([1]);
     let (family, leaving, by_address) = (Family::V4, false, false);
     let filter = Filter { family, ports, copy: HEADERS, except: None, leaving, by_address };
-    ns.enter(|| Tap::open(filter, (None, false), 0))?.map(|tap| matches!(tap.0, Method::Ring(_)))
+    ns.enter(|| Tap::open(filter, (None, false), 0))?
+        .map(|tap| matches!(tap.method, Method::Ring(_)))
 }

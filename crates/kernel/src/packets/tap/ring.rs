@@ -130,6 +130,10 @@ impl Ring {
         self.read == self.producer.words()[0].load(Acquire)
     }
 
+    pub(super) fn is_quarter_full(&self) -> bool {
+        self.producer.words()[0].load(Acquire) - self.read >= self.size / 4
+    }
+
     pub(super) fn advance(&mut self) {
         let len = self.producer.words()[self.offset() / 8].load(Relaxed) & (BUSY - 1);
         let before = self.read;
