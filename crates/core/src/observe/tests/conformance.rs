@@ -139,6 +139,20 @@ fn a_log_keeps_what_was_acknowledged() {
 }
 
 #[test]
+fn only_a_stream_shows_the_order_in_which_messages_were_made() {
+    let said = "n2 acknowledged index 3 (term 2) at 8.000 s, and at 9.000 s refused an append of \
+                the same leader behind index 3";
+    violates(&after("n2>n1 took 2 3; n2>n1 declined 2 3"), Invariant::KeepsEntries, &[8, 9], said);
+    healthy(&after("n2>n1 took 2 3 posted; n2>n1 declined 2 3 posted"));
+    let restarted = after("n2>n1 took 2 3 posted; start n2; n2>n1 declined 2 3 posted");
+    assert_eq!(watch(&restarted).alarms().len(), 1);
+    // In hashicorp/raft, each request for a vote has its own thread.
+    let late = after("n1>n3 append 2 at 3/2 + 4/2c; n1>n3 vote 2 last 1/1");
+    let alarms = |quirks| watch_with(&late, quirks).alarms().len();
+    assert_eq!([Quirks::NONE, hashicorp::PROTOCOL.quirks].map(alarms), [1, 0]);
+}
+
+#[test]
 fn a_node_does_not_stand_in_a_term_in_which_it_has_followed() {
     let said = "n3 followed the leader of term 2 at 9.000 s, and after its restart stood for \
                 election in that term at 11.000 s";

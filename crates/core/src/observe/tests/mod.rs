@@ -14,6 +14,7 @@
 //! n2>n1 took 5 9               a response to an append, and the last index of its sender's log;
 //!                              `declined 5 9` likewise, `alive 5` to a heartbeat
 //! n2>n3 snap 5 at 9/5 as n1    a message in the name of another node
+//! n2>n1 took 5 9 posted        a message that is a call of its own
 //! n1>n2 other 3                anything else
 //! end n2   start n2   wipe n2  what happens to a node
 //! replace n2                   a restart that raftq did not make
@@ -49,7 +50,7 @@ use super::{Event, Invariant, Observer, Seen, file};
 use crate::packet::NodeId;
 use crate::time::Nanos;
 use crate::wire::change::{Change, Form, Suffrage, Tag};
-use crate::wire::{Entry, Group, Kind, Member, Message, Position, Quirks, Way};
+use crate::wire::{Entry, Exchange, Group, Kind, Member, Message, Position, Quirks, Way};
 use std::collections::HashMap;
 
 /// The events of a script.
@@ -226,6 +227,8 @@ fn message(words: &[&str], from: Member, to: Member, group: Group) -> (Message, 
         |word: &str| words.iter().position(|other| *other == word).map(|place| words[place + 1]);
     message.previous = behind("last").or(behind("at")).map(|word| position(word).0);
     message.from = behind("as").map(member).or(message.from);
+    message.exchange =
+        words.contains(&"posted").then_some(Exchange { number: 0, is_shared: false });
     message.commit = behind("commit").map(number);
     if kind == Kind::AppendResponse {
         message.index = words.get(2).map(|word| number(word));

@@ -58,6 +58,8 @@ pub(super) enum Look {
     Described,
     /// raftq makes the changes of members, and announces them.
     Announced,
+    /// Half of the messages are calls of several threads, and overtake each other in their sender.
+    Pooled,
 }
 
 /// What the cluster really did, to judge alarms by.

@@ -59,6 +59,10 @@ impl World {
         steps: u32,
         effect: Option<TakesEffect>,
     ) -> (Self, Vec<Event>) {
+        Self::new(seed, bug, effect).play(steps)
+    }
+
+    pub(super) fn new(seed: u64, bug: Option<Bug>, effect: Option<TakesEffect>) -> Self {
         let mut dice = Dice(seed);
         let nodes = [3, 3, 4, 5][dice.below(4) as usize];
         let node = Node {
@@ -97,7 +101,7 @@ impl World {
             looks.extend((effect == TakesEffect::Appended).then_some(Look::Calls));
             looks.extend(dice.percent(50).then_some(Look::Announced));
         }
-        let mut world = Self {
+        Self {
             now: 1_000,
             nodes: vec![node; nodes],
             flows: Vec::new(),
@@ -117,21 +121,24 @@ impl World {
             events: Vec::new(),
             truth: Truth::default(),
             dice,
-        };
-        world.events.push((0, Event::Members { at: Nanos::ZERO, are_changing: false }));
+        }
+    }
+
+    pub(super) fn play(mut self, steps: u32) -> (Self, Vec<Event>) {
+        self.events.push((0, Event::Members { at: Nanos::ZERO, are_changing: false }));
         for step in 1..=steps {
-            world.now += 1 + world.dice.below(3);
-            world.step();
+            self.now += 1 + self.dice.below(3);
+            self.step();
             // A reader confirms only what it has passed on in order.
-            if step % 20 == 0 && jitter == 0 {
-                let (since, at) = (time(world.gap), time(world.now));
-                world.events.push((world.now, Event::ReadAll { since, at }));
+            if step % 20 == 0 && self.jitter == 0 {
+                let (since, at) = (time(self.gap), time(self.now));
+                self.events.push((self.now, Event::ReadAll { since, at }));
             }
         }
-        world.events.sort_by_key(|(at, _)| *at);
-        let events = std::mem::take(&mut world.events).into_iter().map(|(_, event)| event);
+        self.events.sort_by_key(|(at, _)| *at);
+        let events = std::mem::take(&mut self.events).into_iter().map(|(_, event)| event);
         let events = events.collect();
-        (world, events)
+        (self, events)
     }
 
     pub(super) fn has(&self, bug: Bug) -> bool {

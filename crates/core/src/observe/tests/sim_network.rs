@@ -5,7 +5,7 @@ use super::member;
 use super::parts::{Bug, Flow, Look, Packet};
 use super::sim::{World, time};
 use crate::packet::NodeId;
-use crate::wire::{Kind, Member, Message, Way};
+use crate::wire::{Exchange, Kind, Member, Message, Way};
 use std::collections::VecDeque;
 
 impl World {
@@ -60,7 +60,13 @@ impl World {
             self.flows.push(flow(self.flow_count, opened, lane));
             self.flows.len() - 1
         });
-        self.flows[place].queue.push_back(packet);
+        let mut behind = self.flows[place].queue.len();
+        if self.looks(Look::Pooled) && lane == 1 {
+            behind = self.dice.below(behind as u64 + 1) as usize;
+            let is_posted = !self.looks(Look::Calls);
+            packet.shown.exchange = is_posted.then_some(Exchange { number: 0, is_shared: false });
+        }
+        self.flows[place].queue.insert(behind, packet);
     }
 
     /// The observer sees one message, which arrives if its receiver still has that connection.

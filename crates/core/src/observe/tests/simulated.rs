@@ -114,6 +114,18 @@ fn a_healthy_cluster_never_alarms() {
 }
 
 #[test]
+fn calls_that_overtake_each_other_in_their_sender_never_alarm() {
+    for effect in [None, Some(TakesEffect::Appended), Some(TakesEffect::Applied)] {
+        for seed in 0..runs(150) {
+            let mut world = World::new(seed, None, effect);
+            world.looks.push(Look::Pooled);
+            let (world, events) = world.play(STEPS);
+            assert_eq!(watch(&world, &events).alarms(), &[], "{effect:?}, seed {seed}");
+        }
+    }
+}
+
+#[test]
 fn healthy_changes_of_members_never_alarm() {
     for effect in [TakesEffect::Appended, TakesEffect::Applied] {
         for seed in 0..runs(400) {

@@ -4,7 +4,7 @@ use super::super::bounds::{Leader, Promise};
 use super::{Act, Facts, Findings};
 use crate::observe::Seen;
 use crate::observe::alarm_text::Names;
-use crate::wire::{Kind, Position};
+use crate::wire::{Kind, Message, Position, Quirks};
 
 /// So often a follower may refuse what follows a snapshot that it has just accepted.
 const SNAPSHOTS_MAX: u32 = 3;
@@ -129,8 +129,6 @@ fn is_before(promise: &Promise, facts: &Facts<'_>) -> bool {
     let [before, after] = [then, now].map(|seen| facts.lives.place(seen).incarnation);
     // A pre-vote asks about the term after its sender's.
     let term = facts.sent.term.or_else(|| now.message.term?.checked_sub(1));
-    // In an unknown system, threads may write their responses in another order.
-    let is_in_order = !facts.quirks.is_described;
     let answered = facts
         .cluster
         .nodes
@@ -141,5 +139,14 @@ fn is_before(promise: &Promise, facts: &Facts<'_>) -> bool {
         || answered.is_some_and(|since| then.at < *since)
         || before.zip(after).is_some_and(|(before, after)| before < after)
         || facts.requests.first().is_some_and(|request| then.at < request.seen.at)
-        || (is_in_order && (then.flow, then.way) == (now.flow, now.way))
+        || (keeps_order(&now.message, facts.quirks) && (then.flow, then.way) == (now.flow, now.way))
+}
+
+/// Whether a message was made after those before it on its connection. Calls need not be: several
+/// threads make them, and each takes a connection from a pool only then. KRaft has one thread, and
+/// an unknown system may have many.
+fn keeps_order(message: &Message, quirks: Quirks) -> bool {
+    let is_call =
+        message.exchange.is_some() || (quirks.responds_in_order() && !message.kind.is_response());
+    !quirks.is_described && (quirks.followers_pull || !is_call)
 }

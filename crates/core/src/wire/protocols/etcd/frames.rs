@@ -17,7 +17,7 @@
 
 use super::super::raftpb::{self, ENTRIES_MAX};
 use crate::wire::decoder::{Emit, KEPT_MAX, Shared, Step};
-use crate::wire::message::{Entry, Kind, Member, MemberChanges, Message, Position};
+use crate::wire::message::{Entry, Exchange, Kind, Member, MemberChanges, Message, Position};
 use raftq_common::number::to_usize;
 
 const LENGTH: usize = 8;
@@ -152,7 +152,7 @@ impl Frames {
             Ok(read) => {
                 raftpb::keep_entries(frame, &self.entries, &mut known.recent);
                 self.inherit(&read.message);
-                emit(&read.message, &self.entries);
+                emit(&Message { exchange: self.exchange(), ..read.message }, &self.entries);
                 Step::Took(end)
             }
             Err(_) => Step::Lost("a frame that is no message"),
@@ -168,8 +168,14 @@ impl Frames {
         };
         // The position of its last entry is not known.
         (self.term, self.position) = (read.message.term, None);
-        emit(&read.message, &self.entries);
+        emit(&Message { exchange: self.exchange(), ..read.message }, &self.entries);
         Step::Skip(start as u64 + length)
+    }
+
+    /// A posted message is a call of its own. A connection has only one at a time.
+    fn exchange(&self) -> Option<Exchange> {
+        let is_posted = matches!(self.body, Body::Post | Body::Snapshot);
+        is_posted.then_some(Exchange { number: 0, is_shared: false })
     }
 
     fn inherit(&mut self, message: &Message) {

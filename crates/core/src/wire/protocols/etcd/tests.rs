@@ -268,6 +268,7 @@ fn posts_follow_each_other_and_other_requests_are_passed_over() {
         let vote = (Kind::VoteRequest, Some(3), Some((9, 2)), 0, None);
         let snapshot = (Kind::Snapshot, Some(3), Some((9, 2)), 0, None);
         assert_eq!(talk.brief(), [vote, snapshot, snapshot, vote]);
+        assert!(talk.decoded.iter().all(|(message, _)| message.exchange.is_some()));
         let answers = b"HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 204 No Content\r\n\r\n\
             HTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\nabcHTTP/1.1 200 OK\r\n\
             Transfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n0\r\n\r\n";
