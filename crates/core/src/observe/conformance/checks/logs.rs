@@ -142,9 +142,9 @@ fn is_before(promise: &Promise, facts: &Facts<'_>) -> bool {
         || (keeps_order(&now.message, facts.quirks) && (then.flow, then.way) == (now.flow, now.way))
 }
 
-/// Whether a message was made after those before it on its connection. Calls need not be: several
-/// threads make them, and each takes a connection from a pool only then. KRaft has one thread, and
-/// an unknown system may have many.
+/// Whether the order on its connection shows when a message was created. It does not for etcd's
+/// posts and hashicorp/raft's requests: several threads create them, and then race for pooled
+/// connections. KRaft sends from one thread. A described system may use any number.
 fn keeps_order(message: &Message, quirks: Quirks) -> bool {
     let is_call =
         message.exchange.is_some() || (quirks.responds_in_order() && !message.kind.is_response());

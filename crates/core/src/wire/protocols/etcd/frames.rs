@@ -172,7 +172,8 @@ impl Frames {
         Step::Skip(start as u64 + length)
     }
 
-    /// A posted message is a call of its own. A connection has only one at a time.
+    /// Marks a posted message as a call of its own, so that no check relies on its order. All have
+    /// the same number, because a connection has only one request at a time.
     fn exchange(&self) -> Option<Exchange> {
         let is_posted = matches!(self.body, Body::Post | Body::Snapshot);
         is_posted.then_some(Exchange { number: 0, is_shared: false })
