@@ -8,6 +8,7 @@
 //! schema      JSON schemas from types
 //! keyword     short names that are values
 //! check       the names of the checks
+//! ledger      the evidence of a check, and its verdict
 //! file_operations  how events name the operations of a disk
 //! host_fault  faults of power, disks, clocks and resources
 //! number      conversions to narrower integer types
@@ -25,6 +26,7 @@ pub mod file_operations;
 pub mod host_fault;
 pub mod input;
 pub mod keyword;
+pub mod ledger;
 pub mod number;
 pub mod process;
 pub mod schema;

@@ -5,39 +5,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// The result of one check.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "snake_case")]
-pub enum CheckVerdict {
-    /// Nothing contradicts what the system promises.
-    Holds,
-    /// There is evidence of a violation.
-    Violated,
-    /// A limit was reached, or information is missing.
-    Undecided,
-    /// There was nothing to check.
-    #[serde(rename = "not made")]
-    NotMade,
-}
-
-impl CheckVerdict {
-    /// Its word in files and in output.
-    #[must_use]
-    pub const fn word(self) -> &'static str {
-        match self {
-            Self::Holds => "holds",
-            Self::Violated => "violated",
-            Self::Undecided => "undecided",
-            Self::NotMade => "not made",
-        }
-    }
-}
-
-impl fmt::Display for CheckVerdict {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(self.word())
-    }
-}
+pub use raftq_common::ledger::CheckVerdict;
 
 /// The result of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
