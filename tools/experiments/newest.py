@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs finds against the newest release of their system, and writes the top of docs/finds.md.
+"""Runs finds against newer releases of their system, and writes the first table of docs/finds.md.
 
 A find takes part if its find.json has `newest`. If that is its affected release, the rate of
 `make finds` counts. The exit code is 2 if no run of a find could be judged.
@@ -14,7 +14,10 @@ import sys
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-THERE, UNKNOWN = "Still in the newest release", "Not confirmed in the newest release"
+HEADING = "## Bugs found with raftq"
+COLUMNS = ["find", "harm", "bug", "latest tested", "needs", "found by", "earlier report"]
+# In the order of the table: the worst comes first.
+HARMS = ["lost writes", "stale reads", "broken invariant", "lasting outage", "slow recovery"]
 
 
 def retest(raftq: str, directory: Path, out: Path, runs: int) -> bool:
@@ -35,29 +38,42 @@ def retest(raftq: str, directory: Path, out: Path, runs: int) -> bool:
     return judged > 0
 
 
-def write_tables(directories: list[Path]) -> None:
-    """Replaces the table under each of the two headings."""
-    head = "| find | bug | newest release | violated |\n| --- | --- | --- | --- |\n"
-    tables = dict.fromkeys((THERE, UNKNOWN), head)
-    for directory in directories:
-        about = json.loads((directory / "find.json").read_text())
-        name, release = directory.name, about["newest"]["release"]
-        part = "affected" if release == about["affected"]["release"] else "newest"
-        rate = about[part].get("violated")
-        bug = (directory / "README.md").read_text().splitlines()[0].split(": ", 1)[1]
-        reason = about["newest"].get("unreachable")
-        result = rate or (f"trigger not reached: {reason}" if reason else "not run")
-        cells = [f"[{name}](../finds/{name}/README.md)", bug, release, result]
-        heading = UNKNOWN if rate is None or rate.startswith("0 ") else THERE
-        tables[heading] += f"| {' | '.join(cells)} |\n"
+def row(directory: Path) -> dict[str, str]:
+    """The cells of a find, by column. Exits if its find.json is incomplete."""
+    file, name = directory / "find.json", directory.name
+    about = json.loads(file.read_text())
+    for key in ("harm", "found_by", "earlier_report"):
+        if not about.get(key):
+            sys.exit(f"{file}: `{key}` is missing; see docs/finds.md#adding-a-find")
+    if about["harm"] not in HARMS:
+        sys.exit(f"{file}: `harm` has to be one of: {', '.join(HARMS)}")
+    release, reason = about["newest"]["release"], about["newest"].get("unreachable")
+    part = "affected" if release == about["affected"]["release"] else "newest"
+    no_rate = f"trigger not reached, {reason}" if reason else "not run"
+    privately = "; **to be reported privately**" if about.get("report_privately") else ""
+    return {
+        "find": f"[{name}](../finds/{name}/README.md)",
+        "harm": about["harm"],
+        "bug": (directory / "README.md").read_text().splitlines()[0].split(": ", 1)[1],
+        "latest tested": f"{release}: {about[part].get('violated', no_rate)}",
+        "needs": about.get("needs", ""),
+        "found by": about["found_by"],
+        "earlier report": about["earlier_report"] + privately,
+    }
+
+
+def write_table(directories: list[Path]) -> None:
+    """Replaces the table under the heading."""
+    rows = sorted(map(row, directories), key=lambda cells: HARMS.index(cells["harm"]))
+    lines = [COLUMNS, ["---"] * len(COLUMNS)]
+    lines += [[cells[column] for column in COLUMNS] for cells in rows]
+    table = "".join(f"| {' | '.join(line)} |\n" for line in lines)
     page = ROOT / "docs/finds.md"
-    text = page.read_text()
-    for heading, table in tables.items():
-        old = re.compile(r"(^\|.*\n)+", re.MULTILINE).search(text, text.index(f"# {heading}\n"))
-        if old is None:
-            sys.exit(f"{page} has no table under `{heading}`")
-        text = text[: old.start()] + table + text[old.end() :]
-    page.write_text(text)
+    before, heading, text = page.read_text().partition(f"{HEADING}\n")
+    old = re.search(r"(^\|.*\n)+", text, re.MULTILINE)
+    if old is None:
+        sys.exit(f"{page} has no table under `{HEADING}`")
+    page.write_text(before + heading + text[: old.start()] + table + text[old.end() :])
 
 
 def main() -> int:
@@ -65,7 +81,7 @@ def main() -> int:
     parser.add_argument("raftq")
     parser.add_argument("out", type=Path)
     parser.add_argument("names", nargs="*", help="the finds to run; by default all")
-    parser.add_argument("--runs", type=int, default=5, help="0 only writes the tables")
+    parser.add_argument("--runs", type=int, default=5, help="0 only writes the table")
     args = parser.parse_args()
     files = sorted(ROOT.glob("finds/*/find.json"))
     newest = {file.parent: json.loads(file.read_text()).get("newest", {}) for file in files}
@@ -74,7 +90,7 @@ def main() -> int:
         parser.error(f"{name} has no adapter for a newer release; there are {', '.join(runnable)}")
     names = (args.names or runnable) if args.runs else []
     judged = [retest(args.raftq, ROOT / "finds" / it, args.out / it, args.runs) for it in names]
-    write_tables([directory for directory, about in newest.items() if about])
+    write_table([directory for directory, about in newest.items() if about])
     return 0 if all(judged) else 2
 
 
