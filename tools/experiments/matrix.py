@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""matrix.py RAFTQ OUT TABLE SCENARIO...: runs every shipped adapter in every scenario.
+"""matrix.py RAFTQ OUT TABLE SCENARIO...: runs each of ADAPTERS in every scenario.
 
 Writes a table in Markdown, and prints the progress on stderr. The folder of each run is kept in
 OUT. Runs that this build of raftq has already made are not repeated, so an interrupted matrix
@@ -192,8 +192,9 @@ def main():
         proofs.append(f"- {shows}: {cell.text()}")
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_text(
-        "# Every adapter in every scenario\n\n"
-        "These are the verdicts of the shipped adapters in the scenarios of `tests/scenarios/`. "
+        "# Verdicts by adapter and scenario\n\n"
+        "These are the verdicts of the shipped adapters, except Kafka, Ratis and SOFAJRaft, in the "
+        "scenarios of\n`tests/scenarios/`. "
         "`make test-all` writes this page.\n"
         f"Each cell is one run with seed 1. They were made on {time.strftime('%Y-%m-%d')}, {jobs} "
         f"at a time, on {os.cpu_count()} otherwise idle cores.\n"
