@@ -153,7 +153,9 @@ fn allowed(adapter: &Adapter, works: &BTreeSet<String>) {
     let has_rest = |name: &str| match name {
         "watch" | "ids" => has_workload(name),
         "workloads" => ["txn", "lock"].into_iter().all(has_workload),
-        "snapshot" => adapter.variants().any(|it| it == SMALL_LOG),
+        "snapshot" => {
+            adapter.protocol().is_some() && adapter.variants().any(|name| name == SMALL_LOG)
+        }
         "membership" | "upgrade" => works.contains("add"),
         "watched" => adapter.protocol().is_some(),
         _ => true,

@@ -112,7 +112,7 @@ fn a_killed_run_shows_everything_but_its_verdict() {
     let whole = story(directory.path());
     fs::remove_file(directory.path().join("summary.json")).expect("it was there");
     let killed = story(directory.path());
-    assert_eq!((killed.verdict.word.as_str(), killed.verdict.exit_code), ("undecided", 2));
+    assert_eq!((killed.verdict.word.word(), killed.verdict.exit_code), ("undecided", 2));
     assert!(killed.verdict.findings[0].detail.contains("the run has no summary"));
     assert_eq!(killed.bands, whole.bands);
     assert_eq!(killed.elections, whole.elections);
@@ -159,7 +159,7 @@ fn without_events_the_rest_is_shown_and_the_missing_file_is_named() {
     let directory = copy(RUN);
     fs::remove_file(directory.path().join("events.jsonl")).expect("it was there");
     let story = story(directory.path());
-    assert_eq!(story.verdict.word, "holds");
+    assert_eq!(story.verdict.word.word(), "holds");
     assert!(story.bands.is_empty() && !story.messages.at.is_empty());
     let named = |warning: &String| warning.starts_with("cannot read events.jsonl");
     assert!(story.verdict.warnings.iter().any(named), "{:?}", story.verdict.warnings);
@@ -187,7 +187,7 @@ fn directories_of_older_versions_are_shown_as_far_as_possible() {
         .collect();
     fs::write(&events, old.join("\n") + "\n").expect("a file");
     let story = story(directory.path());
-    assert_eq!(story.verdict.word, "undecided");
+    assert_eq!(story.verdict.word.word(), "undecided");
     let warnings = story.verdict.warnings.join("\n");
     assert!(warnings.contains("since an older raftq made it"), "{warnings}");
     let cut = story.bands.iter().find(|band| band.rule == "cut the leader off");

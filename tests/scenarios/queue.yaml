@@ -7,3 +7,4 @@ cluster: { adapter: embedded, nodes: 3 }
 load: { workload: queue, clients: 3, keys: 2, rate: 30, timeout: 2s }
 rules:
   - { name: cut the leader off, between: [leader, rest], do: drop, at: 1s, for: 10s }
+require: election

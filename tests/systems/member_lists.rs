@@ -20,9 +20,9 @@ fn a_node_with_other_members_violates_replicas() {
     edit(&at.join("adapter.yaml"), "\nstatus:", MEMBERS);
     let scenario = "cluster: { adapter: ./adapter.yaml }
 load: { workload: set, clients: 1, rate: 20 }\nwarm_up: 300ms\nsettle: 100ms
-steps: [{ node: n1, do: pause, for: 10ms }]";
+recovers_within: 3s\nsteps: [{ node: n1, do: pause, for: 10ms }]";
     fs::write(at.join("s.yaml"), scenario).expect("a scenario");
-    must_say(at, "run s.yaml", 0, "the members of n1 were not compared");
+    must_say(at, "run s.yaml", 2, "the members of n1 were not compared");
     edit(&server, "\"role\": raft.role,", "\"role\": raft.role, 'listed': ['n1', 'n2', 'n3'],");
     must_say(at, "run s.yaml", 0, "they list the same members");
     edit(&server, "'n3'],", "'n3'][raft.name == 'n2' :],");

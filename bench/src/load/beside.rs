@@ -111,6 +111,7 @@ fn clients(options: &Options) -> Result<(Load, HistoryWriter, Duration), Fault> 
     let header = Header {
         isolation: None,
         raftq_history: VERSION,
+        doubts: [].into(),
         workload,
         promises: BTreeMap::new(),
         seed: 1,

@@ -180,7 +180,7 @@ pub fn of(mut run: Circumstances, detached: &Detached) -> Outcome {
     let open = run.unseen_nodes().into_iter().chain(idle_rules(&rules, run.seconds));
     gaps.extend(open.inspect(|gap| run.warnings.push(gap.cause.clone())));
     let record = RunRecord { gaps, ..RunRecord::default() };
-    let decided = record.decide();
+    let decided = record.decide_session();
     Outcome {
         seconds: run.seconds,
         topology: run.topology,

@@ -13,10 +13,12 @@
 //! assert_eq!(nodes.requiring(3).verdict(), CheckVerdict::Undecided);
 //! ```
 
+use crate::exit_codes::{HOLDS, UNDECIDED, VIOLATED};
 use crate::number::is_zero;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::fmt;
+use std::iter::Sum;
 use std::ops::AddAssign;
 
 /// What a check found out about one subject.
@@ -130,6 +132,14 @@ impl AddAssign for Ledger {
     }
 }
 
+impl Sum for Ledger {
+    fn sum<I: Iterator<Item = Self>>(ledgers: I) -> Self {
+        let mut all = Self::default();
+        ledgers.for_each(|ledger| all += ledger);
+        all
+    }
+}
+
 impl From<Outcome> for Ledger {
     fn from(outcome: Outcome) -> Self {
         Self::from_iter([outcome])
@@ -168,18 +178,29 @@ pub enum Source {
     Messages,
     /// What each node reports of its role and term.
     Status,
+    /// Ordinary reads through each node.
+    Read,
     /// The keys that each node returns from its own state.
     LocalRead,
     /// The digest of each node's state.
     Digest,
     /// The members that each node lists.
     Members,
+    /// Comparisons of the nodes while no client writes.
+    Compared,
 }
 
 impl Source {
     /// All sources.
-    pub const ALL: [Self; 5] =
-        [Self::Messages, Self::Status, Self::LocalRead, Self::Digest, Self::Members];
+    pub const ALL: [Self; 7] = [
+        Self::Messages,
+        Self::Status,
+        Self::Read,
+        Self::LocalRead,
+        Self::Digest,
+        Self::Members,
+        Self::Compared,
+    ];
 
     /// Its word in files and in output.
     #[must_use]
@@ -187,9 +208,11 @@ impl Source {
         match self {
             Self::Messages => "messages",
             Self::Status => "status",
+            Self::Read => "read",
             Self::LocalRead => "local_read",
             Self::Digest => "digest",
             Self::Members => "members",
+            Self::Compared => "compared",
         }
     }
 }
@@ -210,6 +233,16 @@ pub enum CheckVerdict {
 }
 
 impl CheckVerdict {
+    /// The exit code of a command whose whole evidence has this verdict.
+    #[must_use]
+    pub const fn exit_code(self) -> u8 {
+        match self {
+            Self::Holds => HOLDS,
+            Self::Violated => VIOLATED,
+            Self::Undecided | Self::NotMade => UNDECIDED,
+        }
+    }
+
     /// Its word in files and in output.
     #[must_use]
     pub const fn word(self) -> &'static str {

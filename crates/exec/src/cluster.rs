@@ -78,6 +78,8 @@ pub(super) struct Judged {
     why: Vec<String>,
     report: Option<PathBuf>,
     #[serde(skip)]
+    is_checked: bool,
+    #[serde(skip)]
     pub(super) tests: Tests,
     #[serde(skip)]
     directory: PathBuf,
@@ -219,7 +221,9 @@ impl Cluster {
 
     fn judged(&self) -> Judged {
         let text = StoredRun::at(&self.directory).summary_text().unwrap_or_default();
-        let (verdict, why) = match SessionSummary::read(&text) {
+        let summary = SessionSummary::read(&text);
+        let is_checked = summary.as_ref().is_ok_and(|summary| summary.checked);
+        let (verdict, why) = match summary {
             Err(_) => {
                 let log = self.directory.with_extension(LOG);
                 (RunVerdict::Failed, vec![format!("raftq has no result; see {}", log.display())])
@@ -229,7 +233,7 @@ impl Cluster {
                     summary.findings.into_iter().filter(|it| it.verdict == CheckVerdict::Violated);
                 (RunVerdict::Violated, violated.map(|it| it.detail).collect())
             }
-            Ok(SessionSummary { verdict, network, findings, .. }) => {
+            Ok(SessionSummary { verdict, network, .. }) => {
                 // The clients know no verdict for a rule that never matched.
                 let is_open = self.indistinct.is_some() || verdict == RunVerdict::NeverMatched;
                 let verdict = if is_open { RunVerdict::Undecided } else { verdict };
@@ -240,7 +244,6 @@ impl Cluster {
                         why.push(gap.cause);
                     }
                 }
-                let is_checked = findings.iter().any(|it| it.verdict == CheckVerdict::Holds);
                 let unchecked =
                     (verdict == RunVerdict::Holds && !is_checked).then(|| UNCHECKED.into());
                 (verdict, why.into_iter().chain(unchecked).collect())
@@ -248,7 +251,7 @@ impl Cluster {
         };
         let report = Some(self.directory.join(REPORT)).filter(|path| path.exists());
         let (tests, directory) = (self.tests.clone(), self.directory.clone());
-        Judged { name: self.name.clone(), verdict, why, report, tests, directory }
+        Judged { name: self.name.clone(), verdict, why, report, is_checked, tests, directory }
     }
 }
 
@@ -319,7 +322,7 @@ impl Judged {
     pub(super) fn text(&self) -> String {
         let word = match self.verdict {
             RunVerdict::Holds if self.tests.has_failed() => "a test failed",
-            RunVerdict::Holds if self.why.iter().any(|why| why == UNCHECKED) => "not checked",
+            RunVerdict::Holds if !self.is_checked => "not checked",
             verdict => verdict.word(),
         };
         let mut text = format!("raftq exec: {word}: {}\n", self.name);

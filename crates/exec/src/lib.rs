@@ -15,6 +15,7 @@ use host_ports::Relay;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Pid, getegid, geteuid};
 use raftq_common::error::Context as _;
+use raftq_common::ledger::{Ledger, Outcome};
 use raftq_common::time::Nanos;
 use raftq_common::{Error, clock, process};
 use raftq_control::api::serve::{Call, Server};
@@ -31,7 +32,7 @@ use raftq_kernel::poll::Poller;
 use raftq_kernel::process::rootless;
 use raftq_kernel::process::signals::{SignalPhase, SignalRequest, Signals};
 use raftq_results::directory::is_free;
-use raftq_results::outcome::{HOLDS, UNDECIDED, VIOLATED};
+use raftq_results::outcome::HOLDS;
 use raftq_results::ownership;
 use raftq_results::verdicts::RunVerdict;
 use serde_json::{Map, Value, json};
@@ -246,9 +247,13 @@ impl Clusters {
         if of_command != HOLDS {
             self.judged.iter().for_each(|judged| judged.tests.mark_unknown(of_command));
         }
-        let count = |verdict| self.judged.iter().filter(|it| it.verdict == verdict).count();
-        let (all, held, violated) =
-            (self.judged.len(), count(RunVerdict::Holds), count(RunVerdict::Violated));
+        let outcome = |judged: &Judged| match judged.verdict {
+            RunVerdict::Holds => Outcome::Passed,
+            RunVerdict::Violated => Outcome::Violated,
+            _ => Outcome::Missing,
+        };
+        let mut ledger: Ledger = self.judged.iter().map(outcome).collect();
+        let (all, held) = (self.judged.len(), ledger.passed);
         for judged in &self.judged {
             if judged.verdict == RunVerdict::Holds && of_command == HOLDS && !keeps_all {
                 judged.remove_files();
@@ -279,11 +284,11 @@ impl Clusters {
                 format!("raftq exec: {held} of {all} clusters without a violation or a gap{kept}\n")
             }
         });
-        match (of_command, violated, all - held) {
-            (HOLDS, 0, 0) => HOLDS,
-            (HOLDS, 0, _) => UNDECIDED,
-            (HOLDS, ..) => VIOLATED,
-            (code, ..) => code,
+        if of_command != HOLDS {
+            return of_command;
         }
+        // The command itself has passed, also if none of its tests had a cluster.
+        ledger.record(Outcome::Passed);
+        ledger.verdict().exit_code()
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! A failed test gets the faults and leaders of its time, and becomes a finding in the report.
 
+use raftq_common::ledger;
 use raftq_common::text::shown;
 use raftq_common::time::Nanos;
 use raftq_control::status;
@@ -11,7 +12,7 @@ use raftq_results::facts::{Fact, ReportedRole};
 use raftq_results::session_summary::SessionSummary;
 use raftq_results::stored_run::{Recorded, StoredRun};
 use raftq_results::verdict_stored::Finding;
-use raftq_results::verdicts::{CheckVerdict, RunVerdict};
+use raftq_results::verdicts::RunVerdict;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
@@ -112,7 +113,7 @@ impl Tests {
     pub(super) fn mark_report(&mut self) {
         let failures = std::mem::take(&mut self.unmarked);
         if !failures.is_empty() {
-            self.amend(CheckVerdict::Violated, RunVerdict::Violated, failures);
+            self.amend(ledger::Outcome::Violated, RunVerdict::Violated, failures);
         }
     }
 
@@ -123,19 +124,18 @@ impl Tests {
                 "the test command failed with exit code {code}, and the test of this cluster has \
                  not reported its outcome"
             );
-            self.amend(CheckVerdict::Undecided, RunVerdict::Undecided, vec![why]);
+            self.amend(ledger::Outcome::Missing, RunVerdict::Undecided, vec![why]);
         }
     }
 
-    fn amend(&self, verdict: CheckVerdict, of_run: RunVerdict, details: Vec<String>) {
+    fn amend(&self, outcome: ledger::Outcome, of_run: RunVerdict, details: Vec<String>) {
         let text = StoredRun::at(&self.directory).summary_text().unwrap_or_default();
         // Without a summary no report says that anything holds.
         let Ok(mut summary) = SessionSummary::read(&text) else { return };
-        let finding = |detail| Finding { check: TEST.into(), verdict, detail };
+        let finding = |detail| Finding::new(TEST, outcome, detail);
         summary.findings.extend(details.into_iter().map(finding));
-        if summary.verdict == RunVerdict::Holds || of_run == RunVerdict::Violated {
-            (summary.verdict, summary.exit_code) = (of_run, of_run.exit_code());
-        }
+        summary.verdict = summary.verdict.or_worse(of_run);
+        summary.exit_code = summary.verdict.exit_code();
         let page = |()| {
             let story = raftq_report::read_story(&self.directory).map_err(|e| e.to_string())?;
             raftq_report::write(&story, &self.directory, None).map_err(|e| e.to_string())

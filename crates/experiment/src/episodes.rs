@@ -204,16 +204,27 @@ impl Episodes {
     fn compare_replicas(&self, stop: &AtomicBool) -> Result<(), Error> {
         let (members, digest) = (self.members(), Request::Extra(Extra::Digest, Value::Null));
         // Only a local read has shown that all have caught up.
-        let limit = if self.cluster.adapter().has(Extra::LocalRead) { LASTING } else { self.limit };
-        self.wait(
+        let is_local = self.cluster.adapter().has(Extra::LocalRead);
+        let limit = if is_local { LASTING } else { self.limit };
+        let (mut digests, mut unchanged_since) = (Vec::new(), now());
+        let result = self.wait(
             stop,
             || limit,
             || {
                 let all: Vec<_> =
                     members.iter().filter_map(|node| self.call(*node, &digest)).collect();
-                all.iter().any(|one| *one != all[0]).then(|| "the replicas differ".into())
+                if all != digests {
+                    (digests, unchanged_since) = (all, now());
+                }
+                digests.iter().any(|one| *one != digests[0]).then(|| "the replicas differ".into())
             },
-        )
+        );
+        // Later writes may overwrite the difference before the final comparison.
+        self.known().idle.has_differed |= result.is_err()
+            && is_local
+            && !digests.is_empty()
+            && since(unchanged_since) > limit / 2;
+        result
     }
 
     /// Judges what the histories have so far.

@@ -5,11 +5,14 @@
 //! and their leader, its term and its data are still the same.
 
 use super::member_lists;
+use raftq_common::check::CheckName;
+use raftq_common::ledger::{Ledger, Outcome, Source};
 use raftq_common::text::shown;
 use raftq_harness::check::shortened;
 use raftq_harness::clients::{Probe, Sessions};
 use raftq_harness::cluster::Cluster;
 use raftq_harness::system::{Extra, Request, Response};
+use raftq_results::run_record::Checked;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -46,6 +49,8 @@ pub(super) struct IdleComparisons {
     /// Why the first one that was not equal has shown nothing.
     pub(super) doubt: Option<String>,
     pub(super) violation: Option<String>,
+    /// Whether a `heal` step has waited in vain for equal digests of nodes that had caught up.
+    pub(super) has_differed: bool,
 }
 
 impl Sample {
@@ -130,11 +135,27 @@ impl IdleComparisons {
         self.violation.is_some() || since >= limit
     }
 
-    /// What the check `replicas` adds to its result.
-    pub(super) fn remark(&self) -> Option<String> {
-        let Self { agreed, begun, .. } = self;
-        (*begun > 0)
-            .then(|| format!("; {agreed} of {begun} comparisons without a write were equal"))
+    /// Their part of the check `replicas`. One that showed nothing counts unless it `is_optional`.
+    pub(super) fn checked(&self, is_optional: impl FnOnce() -> bool) -> Option<Checked> {
+        let (Self { agreed, begun, .. }, check) = (self, CheckName::Replicas);
+        if let Some(detail) = &self.violation {
+            return Some(
+                Checked::new(check, Outcome::Violated, detail).with_sources([Source::Compared]),
+            );
+        }
+        if self.has_differed {
+            let detail = "after a `heal` step all nodes had the last write, but other digests";
+            return Some(Checked::new(check, Outcome::Suspect, detail));
+        }
+        if let Some(why) = self.doubt.as_ref().filter(|_| !is_optional()) {
+            let detail = format!("a comparison without a write has shown nothing: {why}");
+            return Some(Checked::new(check, Outcome::Missing, detail));
+        }
+        let unknown: Ledger = (*agreed..*begun).map(|_| Outcome::Unknown).collect();
+        let detail = format!("{agreed} of {begun} comparisons without a write were equal");
+        // Only a comparison that follows an equal one can show a violation.
+        let source = (*agreed > 1).then_some(Source::Compared);
+        (*begun > 0).then(|| Checked::new(check, unknown, detail).with_sources(source))
     }
 }
 

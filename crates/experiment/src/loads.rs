@@ -137,6 +137,7 @@ impl Loads {
             let path = path(run, i);
             let header = Header {
                 raftq_history: VERSION,
+                doubts: [].into(),
                 workload: spec.workload.name(),
                 promises: run.adapter.promises(),
                 isolation: run

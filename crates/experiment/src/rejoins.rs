@@ -7,9 +7,10 @@ use super::starved_host::weigh;
 use super::{RunState, replicas, since};
 use raftq_common::check::CheckName;
 use raftq_common::clock::{interrupted, since as elapsed};
+use raftq_common::ledger::{Ledger, Outcome, Source};
 use raftq_common::time::Nanos;
 use raftq_common::{Error, clock};
-use raftq_harness::adapter::LeaderSource;
+use raftq_harness::adapter::{Adapter, LeaderSource};
 use raftq_harness::clients::Sessions;
 use raftq_harness::cluster::{Cluster, NodeState};
 use raftq_harness::system::{Extra, Operation, Promise, Request, Response};
@@ -32,37 +33,29 @@ const BACKOFF_MAX: Nanos = Nanos::from_secs(120);
 
 /// What raftq saw of the members at the end.
 #[derive(Debug)]
-pub struct Rejoined {
-    verdict: CheckVerdict,
-    /// The nodes that are not back and why, or what was seen.
-    detail: String,
-    /// Whether each node's own data showed that it has caught up.
-    sees_data: bool,
-}
+pub struct Rejoined(Checked);
 
 impl Rejoined {
-    /// Whether all members are back, as far as the adapter can show the opposite.
-    pub(super) fn has_all(&self) -> bool {
-        self.verdict == CheckVerdict::Holds
-    }
-
     pub(super) fn is_violated(&self) -> bool {
-        self.verdict == CheckVerdict::Violated
+        self.0.verdict() == CheckVerdict::Violated
     }
 
     /// The result of the check. Without local reads only `replicas` shows that all have caught up.
     pub(super) fn checked(&self, replicas: Option<&Checked>) -> Checked {
-        let are_equal = replicas.is_some_and(|it| it.verdict == CheckVerdict::Holds);
-        let (verdict, data) = match self.verdict {
-            CheckVerdict::Holds if self.sees_data => (self.verdict, " and have the last write"),
-            CheckVerdict::Holds if are_equal => (self.verdict, " and have the same data"),
-            CheckVerdict::Holds => (
-                CheckVerdict::NotMade,
-                ", but without `local_read` raftq cannot see whether they have caught up",
-            ),
-            other => (other, ""),
-        };
-        Checked::new(CheckName::Rejoins, (verdict, format!("{}{data}", self.detail)))
+        let mut checked = self.0.clone();
+        if checked.verdict() != CheckVerdict::Holds {
+            return checked;
+        }
+        if checked.sources.contains(&Source::LocalRead) {
+            checked.detail += " and have the last write";
+        } else if replicas.is_some_and(|replicas| replicas.verdict() == CheckVerdict::Holds) {
+            checked.detail += " and have the same data";
+        } else {
+            checked.ledger = Ledger { unknown: checked.ledger.passed, ..Ledger::default() };
+            checked.detail +=
+                ", but without `local_read` raftq cannot see whether they have caught up";
+        }
+        checked
     }
 }
 
@@ -70,8 +63,8 @@ impl Rejoined {
 enum Absence {
     /// It has exited, and nothing starts it again.
     Dead(String),
-    /// It may still come back.
-    Late(String),
+    /// It may still come back. This source shows that it has not.
+    Late(Source, String),
     /// It is behind, and makes progress.
     CatchingUp(String),
     /// raftq cannot see whether it is back.
@@ -87,6 +80,8 @@ struct Inspection<'a> {
     since: Duration,
     is_written: bool,
     catch_up: CatchUp,
+    /// The members that were back at the last look.
+    back: Ledger,
 }
 
 impl RunState<'_> {
@@ -110,6 +105,7 @@ impl RunState<'_> {
             since: clock::now_ns().into(),
             is_written: false,
             catch_up: known.catch_up,
+            back: Ledger::default(),
         };
         let (asked, mut is_announced) = (since(self.epoch), false);
         let behind_since = known.behind_since.map(|at| Nanos::from(at.saturating_sub(self.epoch)));
@@ -141,44 +137,67 @@ impl RunState<'_> {
             }
             poll::pause(STEP);
         };
-        let sees_data = cluster.adapter().has(Extra::LocalRead);
-        let has = |kind: fn(&Absence) -> bool| absences.iter().any(kind);
-        let (verdict, detail) = if has(|it| matches!(it, Absence::Dead(_))) {
-            (CheckVerdict::Violated, listed(&absences))
+        let (check, detail) = (CheckName::Rejoins, listed(&absences));
+        let is_dead = absences.iter().any(|node| matches!(node, Absence::Dead(_)));
+        let late = absences.iter().find_map(|node| match node {
+            Absence::Late(source, _) => Some(*source),
+            _ => None,
+        });
+        Ok(Rejoined(if is_dead {
+            Checked::new(check, Outcome::Violated, detail).with_sources([Source::Status])
         } else if !has_recovered {
-            (CheckVerdict::NotMade, "the cluster did not recover".into())
+            Checked::not_made(check, "the cluster did not recover")
         } else if known.is_violated && !absences.is_empty() {
-            (
-                CheckVerdict::NotMade,
-                format!("not waited for after a violation: {}", listed(&absences)),
-            )
-        } else if has(|it| matches!(it, Absence::Late(_))) {
+            Checked::not_made(check, format!("not waited for after a violation: {detail}"))
+        } else if late.is_some() {
             let waited = since(self.epoch) - began;
-            let seconds = Nanos(waited).as_secs_f64();
-            let sentence = format!("{}; raftq waited {seconds:.1} s", listed(&absences));
-            weigh(sentence, waited, limit, &self.starved_since(cluster, began))
-        } else if !absences.is_empty() {
-            let is_slow = has(|it| matches!(it, Absence::CatchingUp(_)));
-            let hint = if is_slow { "; a longer `recovers_within` waits for it" } else { "" };
-            (CheckVerdict::Undecided, listed(&absences) + hint)
+            let sentence = format!("{detail}; raftq waited {:.1} s", Nanos(waited).as_secs_f64());
+            let (outcome, detail) =
+                weigh(sentence, waited, limit, &self.starved_since(cluster, began));
+            Checked::new(check, outcome, detail).with_sources(late)
         } else {
-            let members = (0..cluster.size()).filter(|&i| cluster.is_member(i)).count();
-            (CheckVerdict::Holds, format!("all members ({members}) follow one leader"))
-        };
-        Ok(Rejoined { verdict, detail, sees_data })
+            nodes.present(&absences)
+        }))
     }
+}
+
+/// The read that shows whether a node has the last write, if the adapter has one.
+fn last_write_source(adapter: &Adapter) -> Option<Source> {
+    let is_promised = |promise: &Promise| *promise != Promise::Nothing;
+    let reads = adapter.promises().get(&Operation::Read).is_some_and(is_promised);
+    let local = adapter.has(Extra::LocalRead).then_some(Source::LocalRead);
+    local.or(reads.then_some(Source::Read)).filter(|_| adapter.has_write())
 }
 
 fn listed(absences: &[Absence]) -> String {
     use Absence::{CatchingUp, Dead, Late, Unknown};
-    let text = |(Dead(it) | Late(it) | CatchingUp(it) | Unknown(it)): &Absence| it.clone();
+    let text = |(Dead(it) | Late(_, it) | CatchingUp(it) | Unknown(it)): &Absence| it.clone();
     absences.iter().map(text).collect::<Vec<_>>().join("; ")
 }
 
 impl Inspection<'_> {
+    /// The result if no member is known to stay away. Each one has to be seen.
+    fn present(&self, absences: &[Absence]) -> Checked {
+        let members = (0..self.cluster.size()).filter(|&i| self.cluster.is_member(i)).count();
+        let ledger = self.back.requiring(members as u64);
+        if ledger.verdict() != CheckVerdict::Holds {
+            let is_slow = absences.iter().any(|node| matches!(node, Absence::CatchingUp(_)));
+            let hint = if is_slow { "; a longer `recovers_within` waits for it" } else { "" };
+            return Checked::new(CheckName::Rejoins, ledger, listed(absences) + hint);
+        }
+        Checked::new(
+            CheckName::Rejoins,
+            ledger,
+            format!("all members ({members}) follow one leader"),
+        )
+        .with_sources([Source::Status])
+        .with_sources(last_write_source(self.cluster.adapter()))
+    }
+
     /// The members that are not back. Unless the nodes are `asked`, only those without a process.
     fn absences(&mut self, asked: bool, is_late: bool) -> Vec<Absence> {
         let cluster = self.cluster;
+        self.back = Ledger::default();
         let (mut running, mut all) = (Vec::new(), Vec::new());
         for node in (0..cluster.size()).filter(|&i| cluster.is_member(i)) {
             match cluster.state(node) {
@@ -208,7 +227,7 @@ impl Inspection<'_> {
             // Without local reads, only the wire shows that a node is behind.
             let lags = !cluster.adapter().has(Extra::LocalRead)
                 && self.catch_up.wire.position(node).is_some();
-            let is_behind = lags || matches!(absence, Some(Absence::Late(_)));
+            let is_behind = lags || matches!(absence, Some(Absence::Late(..)));
             if is_behind && self.catch_up.advances(cluster, &self.sessions, node) {
                 all.push(Absence::CatchingUp(format!(
                     "{} is still catching up",
@@ -216,8 +235,10 @@ impl Inspection<'_> {
                 )));
             } else if lags && absence.is_none() && elapsed(self.since) < Duration::from(BRIEFLY) {
                 all.push(Absence::Unknown(format!("{} may be behind", cluster.name(node))));
+            } else if let Some(absence) = absence {
+                all.push(absence);
             } else {
-                all.extend(absence);
+                self.back.record(Outcome::Passed);
             }
         }
         all
@@ -232,7 +253,7 @@ impl Inspection<'_> {
             return Some(if self.writes(node) {
                 Absence::Unknown(format!("{why}, although it takes writes"))
             } else {
-                Absence::Late(why)
+                Absence::Late(Source::Status, why)
             });
         }
         let Some(leader) = leader else {
@@ -248,27 +269,25 @@ impl Inspection<'_> {
             return Some(if is_connected {
                 Absence::Unknown(format!("{why}, although it takes writes"))
             } else {
-                Absence::Late(why)
+                Absence::Late(Source::Status, why)
             });
         }
         let adapter = self.cluster.adapter();
-        let is_local = adapter.has(Extra::LocalRead);
-        let is_promised = |promise: &Promise| *promise != Promise::Nothing;
-        let reads = is_local || adapter.promises().get(&Operation::Read).is_some_and(is_promised);
-        if !reads || !adapter.has_write() {
-            return None;
-        }
+        let source = last_write_source(adapter)?;
+        let is_local = source == Source::LocalRead;
         match self.call(node, &Request::Read { key: KEY.into() }) {
             Some(Response::Value(Some(_))) => None,
             // Another replica may have answered.
             Some(Response::Value(None)) if !is_local && adapter.may_be_stale(Operation::Read) => {
-                Some(Absence::Late(format!("a read through {name} misses the last write")))
+                Some(Absence::Late(source, format!("a read through {name} misses the last write")))
             }
-            Some(Response::Value(None)) => Some(Absence::Late(format!(
-                "{name} has not caught up: it is missing the last write"
-            ))),
+            Some(Response::Value(None)) => Some(Absence::Late(
+                source,
+                format!("{name} has not caught up: it is missing the last write"),
+            )),
             // Followers may refuse ordinary reads.
-            _ => is_local.then(|| Absence::Late(format!("{name} does not answer local reads"))),
+            _ => is_local
+                .then(|| Absence::Late(source, format!("{name} does not answer local reads"))),
         }
     }
 
@@ -289,16 +308,17 @@ mod tests {
 
     #[test]
     fn it_holds_only_if_the_data_of_each_node_was_seen() {
-        for (seen, sees_data, replicas, expected) in [
-            (Holds, true, None, Holds),
-            (Holds, false, Some(Holds), Holds),
-            (Holds, false, Some(NotMade), NotMade),
-            (Holds, false, None, NotMade),
-            (Violated, false, Some(Holds), Violated),
+        for (seen, source, replicas, expected) in [
+            (Outcome::Passed, Source::LocalRead, None, Holds),
+            (Outcome::Passed, Source::Read, Some(Outcome::Passed), Holds),
+            (Outcome::Passed, Source::Read, Some(Outcome::Unknown), NotMade),
+            (Outcome::Passed, Source::Read, None, NotMade),
+            (Outcome::Violated, Source::Read, Some(Outcome::Passed), Violated),
         ] {
-            let rejoined = Rejoined { verdict: seen, detail: String::new(), sees_data };
-            let replicas = replicas.map(|it| Checked::new(CheckName::Replicas, (it, "")));
-            assert_eq!(rejoined.checked(replicas.as_ref()).verdict, expected, "{replicas:?}");
+            let rejoined =
+                Rejoined(Checked::new(CheckName::Rejoins, seen, "").with_sources([source]));
+            let replicas = replicas.map(|outcome| Checked::new(CheckName::Replicas, outcome, ""));
+            assert_eq!(rejoined.checked(replicas.as_ref()).verdict(), expected, "{replicas:?}");
         }
     }
 }

@@ -4,6 +4,7 @@ use super::idle_comparison::IdleComparisons;
 use super::loads::LoadResults;
 use super::{Experiment, member_lists};
 use raftq_common::check::CheckName;
+use raftq_common::ledger::{Ledger, Outcome, Source};
 use raftq_harness::adapter::Adapter;
 use raftq_harness::check::shortened;
 use raftq_harness::clients::replicas::{Compared, Comparison, Difference, Reads, missing};
@@ -23,6 +24,10 @@ const LASTING: Duration = Duration::from_secs(2);
 /// The number of differences that are described.
 const SHOWN: usize = 3;
 
+const CHANGING: &str = "the nodes differed, and their data did not stop changing; a `digest` has \
+                        to depend only on the data";
+const NOT_LOCAL: &str = "the responses agree, but the adapter has no local reads and no digest";
+
 /// `None` if the check does not apply. If the run `is_decided`, no node is waited for.
 pub(super) fn check(
     run: &Experiment,
@@ -33,11 +38,7 @@ pub(super) fn check(
 ) -> raftq_common::Result<Option<Checked>> {
     let (adapter, is_asked) = (&run.adapter, run.scenario.checks.contains(&CheckName::Replicas));
     let has_digest = adapter.has(Extra::Digest);
-    let is_local = |workload: &dyn Workload| {
-        let extras = workload.description().local_reads;
-        !extras.is_empty() && extras.iter().all(|extra| adapter.has(*extra))
-    };
-    let sees_all = has_digest || loads.iter().all(|load| is_local(load.workload));
+    let sees_all = has_digest || loads.iter().all(|load| is_local(adapter, load.workload));
     let members = (0..cluster.size()).filter(|&i| cluster.is_member(i));
     let (nodes, dead): (Vec<_>, Vec<_>) =
         members.partition(|&i| cluster.state(i) == NodeState::Running);
@@ -48,7 +49,7 @@ pub(super) fn check(
     let reads = loads.iter().zip(&run.scenario.loads).map(|(load, spec)| {
         let mut calls = load.workload.final_calls(&load.keys);
         // Other reads may be answered by any node, so a digest says more.
-        let is_read = is_local(load.workload) || !has_digest;
+        let is_read = is_local(adapter, load.workload) || !has_digest;
         calls.retain(|call| is_read && matches!(call.f, Function::Read | Function::List));
         Reads {
             sessions: padded(&sessions, spec.value_size as usize),
@@ -66,53 +67,80 @@ pub(super) fn check(
         // Only a local read proves that a node has caught up.
         lasting: if adapter.has(Extra::LocalRead) { LASTING } else { limit },
     };
-    let names =
-        |nodes: &[usize]| nodes.iter().map(|&i| cluster.name(i)).collect::<Vec<_>>().join(", ");
-    // Nodes that are missing are the subject of `rejoins`.
-    let open = CheckVerdict::NotMade;
     let compared = cluster.clients().inside(|| comparison.run())?;
-    // The members of a running cluster are part of its steady state.
-    let members = || member_lists::judge(cluster, &comparison.nodes, limit);
-    let has_members =
-        compared == Compared::Same && run.running.is_none() && adapter.lists_members();
-    let members = has_members.then(|| cluster.clients().inside(members)).transpose()?;
-    if let Some(result) = members.clone().filter(|it| it.0 != CheckVerdict::Holds) {
-        return Ok(Some(Checked::new(CheckName::Replicas, result)));
-    }
-    let (verdict, mut detail) = match compared {
-        Compared::Different(all) => {
-            let shown = all.iter().take(SHOWN).map(|one| describe(one, cluster, loads));
-            let more = (all.len() > SHOWN).then(|| format!("and {} more", all.len() - SHOWN));
-            (CheckVerdict::Violated, shown.chain(more).collect::<Vec<_>>().join("\n"))
+    let (check, has_local_read) = (CheckName::Replicas, adapter.has(Extra::LocalRead));
+    let mut checked = match &compared {
+        Compared::Different(all) => different(all, cluster, loads),
+        Compared::Behind(nodes) => {
+            let (late, limit) = (names(cluster, nodes), comparison.limit);
+            let why = format!("{late} did not catch up, or did not answer, within {limit:?}");
+            // Followers may refuse ordinary reads, and then nothing shows that they have caught up.
+            let has_failed = has_local_read && adapter.has_write()
+                || cluster.clients().inside(|| comparison.has_failing_digest())?;
+            Checked::new(check, if has_failed { Outcome::Missing } else { Outcome::Unknown }, why)
         }
-        Compared::Behind(nodes) => (
-            open,
-            format!(
-                "{} did not catch up, or did not answer, within {:?}",
-                names(&nodes),
-                comparison.limit
-            ),
-        ),
-        Compared::Changing => (open, "the data did not stop changing".into()),
-        Compared::Same if !dead.is_empty() => (open, format!("{} did not run", names(&dead))),
-        Compared::Same if !sees_all => {
-            (open, "the responses agree, but the adapter has no local reads and no digest".into())
+        Compared::Changing => Checked::new(check, Outcome::Missing, CHANGING),
+        Compared::Same if !dead.is_empty() => {
+            Checked::new(check, Outcome::Missing, format!("{} did not run", names(cluster, &dead)))
         }
-        Compared::Same => {
-            let keys: usize = comparison.reads.iter().map(|reads| reads.calls.len()).sum();
-            let what = [
-                (keys > 0).then(|| format!("{keys} key{}", if keys == 1 { "" } else { "s" })),
-                has_digest.then(|| "the digest".into()),
-            ];
-            let what: Vec<String> = what.into_iter().flatten().collect();
-            (
-                CheckVerdict::Holds,
-                format!("{} nodes agree on {}", comparison.nodes.len(), what.join(" and ")),
-            )
-        }
+        Compared::Same if !sees_all => Checked::not_made(check, NOT_LOCAL),
+        Compared::Same => same(&comparison),
     };
-    detail.extend(members.map(|(_, remark)| format!("; {remark}")));
-    Ok(Some(Checked { check: CheckName::Replicas, verdict, detail }))
+    // The members of a running cluster are part of its steady state.
+    if compared == Compared::Same && run.running.is_none() && adapter.lists_members() {
+        let members = || member_lists::judge(cluster, &comparison.nodes, limit);
+        checked = both(checked, cluster.clients().inside(members)?);
+    }
+    Ok(Some(checked))
+}
+
+/// Whether each node answers the reads of a workload from its own data.
+fn is_local(adapter: &Adapter, workload: &dyn Workload) -> bool {
+    let extras = workload.description().local_reads;
+    !extras.is_empty() && extras.iter().all(|extra| adapter.has(*extra))
+}
+
+fn names(cluster: &Cluster, nodes: &[usize]) -> String {
+    nodes.iter().map(|&i| cluster.name(i)).collect::<Vec<_>>().join(", ")
+}
+
+fn same(comparison: &Comparison) -> Checked {
+    let keys: usize = comparison.reads.iter().map(|reads| reads.calls.len()).sum();
+    let plural = if keys == 1 { "" } else { "s" };
+    let parts = [
+        (keys > 0).then(|| (Source::LocalRead, format!("{keys} key{plural}"))),
+        comparison.has_digest.then(|| (Source::Digest, "the digest".into())),
+    ];
+    let (sources, parts): (Vec<_>, Vec<_>) = parts.into_iter().flatten().unzip();
+    if parts.is_empty() {
+        return Checked::not_made(CheckName::Replicas, "there was no key to compare");
+    }
+    let ledger: Ledger = comparison.nodes.iter().map(|_| Outcome::Passed).collect();
+    let detail = format!("{} nodes agree on {}", ledger.passed, parts.join(" and "));
+    Checked::new(CheckName::Replicas, ledger, detail).with_sources(sources)
+}
+
+fn different(all: &[Difference], cluster: &Cluster, loads: &[LoadResults]) -> Checked {
+    let shown = all.iter().take(SHOWN).map(|one| describe(one, cluster, loads));
+    let more = (all.len() > SHOWN).then(|| format!("and {} more", all.len() - SHOWN));
+    let source =
+        |one: &Difference| if one.key.is_some() { Source::LocalRead } else { Source::Digest };
+    let detail = shown.chain(more).collect::<Vec<_>>().join("\n");
+    Checked::new(CheckName::Replicas, Outcome::Violated, detail)
+        .with_sources(all.iter().map(source))
+}
+
+/// The comparison of the `data` with a further `part`, whose passes cannot stand in for it.
+pub(super) fn both(mut data: Checked, part: Checked) -> Checked {
+    match (data.verdict(), part.verdict()) {
+        (_, CheckVerdict::Violated) => part,
+        (CheckVerdict::Violated, _) => data,
+        _ => {
+            data.ledger += Ledger { passed: 0, ..part.ledger };
+            data.detail = format!("{}; {}", data.detail, part.detail);
+            data.with_sources(part.sources)
+        }
+    }
 }
 
 /// The result, together with that of the comparisons which steps have made.
@@ -121,18 +149,13 @@ pub(super) fn with_idle(
     result: Option<Checked>,
     idle: &IdleComparisons,
 ) -> Option<Checked> {
-    if let Some(detail) = &idle.violation {
-        return Some(Checked::new(CheckName::Replicas, (CheckVerdict::Violated, detail)));
+    let is_optional =
+        || run.scenario.rehearse(run.protocol()).is_ok_and(|rules| rules.table.steps.are_optional);
+    match (result, idle.checked(is_optional)) {
+        (Some(data), Some(idle)) => Some(both(data, idle)),
+        (None, Some(idle)) => Some(idle).filter(|idle| idle.verdict() != CheckVerdict::NotMade),
+        (result, None) => result,
     }
-    let is_violated = result.as_ref().is_some_and(|it| it.verdict == CheckVerdict::Violated);
-    if let Some(why) = &idle.doubt
-        && !is_violated
-        && !run.scenario.rehearse(run.protocol()).is_ok_and(|it| it.table.steps.are_optional)
-    {
-        let detail = format!("a comparison without a write has shown nothing: {why}");
-        return Some(Checked::new(CheckName::Replicas, (CheckVerdict::Undecided, detail)));
-    }
-    result.map(|it| Checked { detail: it.detail + &idle.remark().unwrap_or_default(), ..it })
 }
 
 /// Sessions that read from the called node, as far as the adapter can.

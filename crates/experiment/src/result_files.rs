@@ -5,7 +5,9 @@ use super::verdict::{SUMMARY, Summary};
 use crate::Experiment;
 use raftq_common::exit_codes::{BAD_INPUT, UNDECIDED};
 use raftq_common::{Error, clock};
+use raftq_harness::history::record_doubts;
 use raftq_results::junit::{self, JUNIT, Made, Unjudged};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 impl Experiment {
@@ -20,6 +22,7 @@ impl Experiment {
         let made = Made { began: clock::day_at(epoch.into()), took };
         match result {
             Ok(mut summary) => {
+                self.write_doubts(&mut summary);
                 if let Err(why) = summary.write(&self.directory) {
                     summary.unwritten(SUMMARY, &why.to_string());
                 }
@@ -39,6 +42,21 @@ impl Experiment {
                     );
                 }
                 Err(failure)
+            }
+        }
+    }
+
+    /// Adds to each history why the run has not trusted its checks.
+    fn write_doubts(&self, summary: &mut Summary) {
+        let mut histories = BTreeMap::<String, BTreeMap<String, String>>::new();
+        for finding in &summary.findings {
+            if let (Some(history), Some(doubt)) = (finding.history.clone(), finding.doubt.clone()) {
+                histories.entry(history).or_default().insert(finding.check.clone(), doubt);
+            }
+        }
+        for (history, doubts) in histories {
+            if let Err(why) = record_doubts(&self.directory.join(&history), doubts) {
+                summary.unwritten(&history, &why.to_string());
             }
         }
     }

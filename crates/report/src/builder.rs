@@ -20,8 +20,8 @@ use raftq_core::wire::Kind;
 use raftq_results::commands;
 use raftq_results::directory::{EVENTS, TRACE};
 use raftq_results::facts::{Fact, UNKNOWN_COUNT};
-use raftq_results::outcome::{UNDECIDED, VIOLATED};
 use raftq_results::stored_run::StoredRun;
+use raftq_results::verdicts::{CheckVerdict, RunVerdict};
 use raftq_results::wire_outcome::WireOutcome;
 use std::collections::{BTreeMap, HashSet};
 use std::fs;
@@ -390,24 +390,22 @@ impl<'a> Builder<'a> {
     }
 
     fn without_summary(&self, warnings: Vec<String>) -> VerdictInfo {
-        let finding = |check: &str, verdict: &str, detail: String| FindingInfo {
+        let finding = |check: &str, verdict, detail: String| FindingInfo {
             check: check.to_owned(),
-            verdict: verdict.to_owned(),
+            verdict,
             detail,
         };
         let violated = self.wire.as_ref().and_then(|wire| wire.alarms.first());
         let mut findings = vec![finding(
             "run",
-            "undecided",
+            CheckVerdict::Undecided,
             "the run has no summary: it ended before it was judged".into(),
         )];
-        findings.extend(violated.map(|one| finding("invariants", "violated", one.said.clone())));
-        let (word, exit_code) = match violated {
-            Some(_) => ("violated", VIOLATED),
-            None => ("undecided", UNDECIDED),
-        };
-        let why = String::new();
-        let word = word.into();
+        findings.extend(
+            violated.map(|one| finding("invariants", CheckVerdict::Violated, one.said.clone())),
+        );
+        let word = if violated.is_some() { RunVerdict::Violated } else { RunVerdict::Undecided };
+        let (exit_code, why) = (word.exit_code(), String::new());
         VerdictInfo { word, exit_code, findings, why, warnings, ..VerdictInfo::default() }
     }
 

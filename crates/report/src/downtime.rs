@@ -39,7 +39,7 @@ impl<'a> Headline<'a> {
             Some(limit),
         ];
         Some(Self {
-            class: check.map_or("measured", |it| &it.verdict),
+            class: check.map_or("measured", |it| it.verdict.word()),
             said,
             why: why.into_iter().flatten().collect::<Vec<_>>().join(" "),
             probe: format!("Probed with {}: {}", app.probe, requests(app)),

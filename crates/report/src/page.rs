@@ -19,6 +19,8 @@ use minijinja::context;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use raftq_harness::workloads::Description;
 use raftq_results::failover_text::FailoverTable;
+use raftq_results::verdicts::CheckVerdict::{self, Holds, NotMade, Undecided, Violated};
+use raftq_results::verdicts::RunVerdict;
 use serde::Serialize;
 use sha2::{Digest, Sha256};
 use std::io::Write as _;
@@ -37,8 +39,9 @@ const UNCHECKED: &str = "not checked";
 #[must_use]
 pub fn page(story: &Story) -> String {
     let Story { run, verdict, files, .. } = story;
-    let in_title = if is_unchecked(verdict) { UNCHECKED } else { &verdict.word };
-    let (class, sign, said) = shown(in_title);
+    let judged = (!is_unchecked(verdict)).then_some(verdict.word);
+    let in_title = judged.map_or(UNCHECKED, RunVerdict::word);
+    let (class, sign, said) = shown(judged);
     let (word, lead) = (&verdict.word, Lead::of(story));
     let why =
         lead.first.map_or_else(|| reason(verdict), |it| format!("{}: {}", lead.title, it.said));
@@ -81,16 +84,16 @@ fn title(run: &RunInfo) -> &str {
 }
 
 fn is_unchecked(verdict: &VerdictInfo) -> bool {
-    verdict.word == "holds" && verdict.findings.iter().all(|it| it.verdict == "not made")
+    verdict.word == RunVerdict::Holds && verdict.findings.iter().all(|it| it.verdict == NotMade)
 }
 
 /// How many checks have each verdict.
 fn counts(verdict: &VerdictInfo) -> String {
-    let count = |word: &str| {
+    let count = |word: CheckVerdict| {
         let count = verdict.findings.iter().filter(|finding| finding.verdict == word).count();
         (count > 0).then(|| format!("{word}: {count}"))
     };
-    let counts = ["violated", "undecided", "holds", "not made"].into_iter().filter_map(count);
+    let counts = [Violated, Undecided, Holds, NotMade].into_iter().filter_map(count);
     counts.collect::<Vec<_>>().join(", ")
 }
 
@@ -127,16 +130,18 @@ struct FindingView<'a> {
 impl<'a> FindingView<'a> {
     fn of(finding: &'a FindingInfo) -> Self {
         let FindingInfo { check, verdict, detail } = finding;
-        let (class, sign) = match verdict.as_str() {
-            "not made" => ("soft", "–"),
-            word => {
-                let (class, sign, _) = shown(word);
-                (class, sign)
-            }
-        };
+        let (class, sign, _) = shown(of_run(*verdict));
         let in_full = Some(detail.as_str()).filter(|detail| detail.lines().nth(1).is_some());
-        let advice = advice(check, verdict);
-        Self { check, verdict, class, sign, first: headline(detail), in_full, advice }
+        let advice = advice(check, *verdict);
+        Self {
+            check,
+            verdict: verdict.word(),
+            class,
+            sign,
+            first: headline(detail),
+            in_full,
+            advice,
+        }
     }
 }
 
@@ -155,33 +160,38 @@ impl<'a> FileView<'a> {
     }
 }
 
+/// The verdict of a run that has only this check. `None` if that was not made.
+fn of_run(verdict: CheckVerdict) -> Option<RunVerdict> {
+    RunVerdict::of(verdict.exit_code()).filter(|_| verdict != NotMade)
+}
+
 /// The CSS class of a verdict, its sign for readers who see no colour, and its words.
-fn shown(word: &str) -> (&'static str, &'static str, &'static str) {
-    match word {
-        "holds" => ("holds", "✓", "It held"),
-        UNCHECKED => ("soft", "–", "Not checked"),
-        "violated" => ("violated", "✗", "Violated"),
-        "undecided" => ("undecided", "?", "Undecided"),
-        "a rule never matched" => ("never", "!", "A rule never matched"),
-        _ => ("failed", "!", "The run failed"),
+fn shown(verdict: Option<RunVerdict>) -> (&'static str, &'static str, &'static str) {
+    match verdict {
+        None => ("soft", "–", "Not checked"),
+        Some(RunVerdict::Holds) => ("holds", "✓", "It held"),
+        Some(RunVerdict::Violated) => ("violated", "✗", "Violated"),
+        Some(RunVerdict::Undecided) => ("undecided", "?", "Undecided"),
+        Some(RunVerdict::NeverMatched) => ("never", "!", "A rule never matched"),
+        Some(RunVerdict::Failed) => ("failed", "!", "The run failed"),
     }
 }
 
 /// The verdict in one sentence, from the first finding that leads to it.
 fn reason(verdict: &VerdictInfo) -> String {
     let VerdictInfo { word, findings, why, .. } = verdict;
-    let made = findings.iter().filter(|finding| finding.verdict != "not made").count();
+    let made = findings.iter().filter(|finding| finding.verdict != NotMade).count();
     if is_unchecked(verdict) {
         return "No check was made, so this report only shows what happened.".into();
     }
-    if word == "holds" {
+    if *word == RunVerdict::Holds {
         let checks = if made == 1 { "check" } else { "checks" };
         return format!(
             "{made} {checks} made, and nothing contradicts what is promised. Another seed leads to \
              other events."
         );
     }
-    let cause = findings.iter().find(|finding| finding.verdict == *word);
+    let cause = findings.iter().find(|finding| of_run(finding.verdict) == Some(*word));
     cause
         .map(|finding| format!("{}: {}", finding.check, headline(&finding.detail)))
         .or_else(|| Some(why.clone()).filter(|why| !why.is_empty()))
@@ -189,37 +199,37 @@ fn reason(verdict: &VerdictInfo) -> String {
 }
 
 /// Where the reader should look, and what to try.
-fn advice(check: &str, verdict: &str) -> &'static str {
+fn advice(check: &str, verdict: CheckVerdict) -> &'static str {
     let mut workloads = raftq_harness::workloads::ALL.iter().map(|it| it.description());
-    if let Some(own) = workloads.find(|it| it.check.word() == check && verdict == "violated") {
+    if let Some(own) = workloads.find(|it| it.check.word() == check && verdict == Violated) {
         return own.advice;
     }
     match (check, verdict) {
-        (_, "holds") => "Nothing.",
-        ("invariants", "not made") => {
+        (_, Holds) => "Nothing.",
+        ("invariants", NotMade) => {
             "This check needs Raft messages that raftq can read: a `protocol`, and keys for TLS."
         }
-        ("downtime", "violated") => {
+        ("downtime", Violated) => {
             "Compare the application's outages with the elections on the timeline."
         }
-        (_, "not made") => "Use a workload that this check can judge.",
-        ("durable" | "stale reads", "violated") => Description::USUAL.advice,
-        ("replicas", "violated") => {
+        (_, NotMade) => "Use a workload that this check can judge.",
+        ("durable" | "stale reads", Violated) => Description::USUAL.advice,
+        ("replicas", Violated) => {
             "See the log of the node that differs, around the time of that write."
         }
-        ("invariants", "violated") => {
+        ("invariants", Violated) => {
             "See the messages that prove it below, and the nodes' logs at that time."
         }
-        ("recovers", "violated") => {
+        ("recovers", Violated) => {
             "Look at elections after healing; a node may have been waiting for its back-off."
         }
-        ("rejoins", "violated") => "See the log of the node that is named, from its last start on.",
-        ("elections", "violated") => "See the elections on the timeline, and what was done before.",
-        ("data", "violated") => "See in the nodes' logs what they found when they started again.",
-        ("available" | "progress", "violated") => {
+        ("rejoins", Violated) => "See the log of the node that is named, from its last start on.",
+        ("elections", Violated) => "See the elections on the timeline, and what was done before.",
+        ("data", Violated) => "See in the nodes' logs what they found when they started again.",
+        ("available" | "progress", Violated) => {
             "See the times without a write on the timeline, and what was done just before."
         }
-        ("processes", "violated") => "See the node's log around its exit.",
+        ("processes", Violated) => "See the node's log around its exit.",
         ("invariants", _) => "More of the wire has to be read: see the reason, and the warnings.",
         ("linearizable" | "durable", _) => {
             "Fewer clients, a shorter run or a larger budget may decide it."
@@ -259,17 +269,17 @@ mod tests {
     #[test]
     fn the_same_story_gives_the_same_page_and_another_verdict_another_one() {
         let mut story = Story::default();
-        story.verdict.word = "holds".into();
+        story.verdict.word = RunVerdict::Holds;
         let holds = page(&story);
         assert_eq!(holds, page(&story.clone()));
-        story.verdict.word = "violated".into();
+        story.verdict.word = RunVerdict::Violated;
         assert_ne!(holds, page(&story));
     }
 
     #[test]
     fn a_rule_that_never_matched_is_named_and_not_whatever_was_warned_of_first() {
         let verdict = VerdictInfo {
-            word: "a rule never matched".into(),
+            word: RunVerdict::NeverMatched,
             why: "rule `cut` never matched".into(),
             warnings: vec![
                 "a foreign firewall rule drops, too".into(),
@@ -278,25 +288,22 @@ mod tests {
             ..VerdictInfo::default()
         };
         assert_eq!(reason(&verdict), "rule `cut` never matched");
-        let verdict = VerdictInfo { word: "failed".into(), why: String::new(), ..verdict };
+        let verdict = VerdictInfo { word: RunVerdict::Failed, why: String::new(), ..verdict };
         assert_eq!(reason(&verdict), "The reason is in the warnings below.");
     }
 
     #[test]
     fn a_violation_is_shown_by_its_own_finding() {
-        let finding = |verdict: &str, detail: &str| FindingInfo {
+        let finding = |verdict: CheckVerdict, detail: &str| FindingInfo {
             check: "linearizable".into(),
-            verdict: verdict.into(),
+            verdict,
             detail: detail.into(),
         };
         let verdict = VerdictInfo {
-            word: "violated".into(),
+            word: RunVerdict::Violated,
             findings: vec![
-                finding("holds", "fine"),
-                finding(
-                    "violated",
-                    "a read fits nowhere. These operations show it:\n  call  answer",
-                ),
+                finding(Holds, "fine"),
+                finding(Violated, "a read fits nowhere. These operations show it:\n  call  answer"),
             ],
             ..VerdictInfo::default()
         };
@@ -305,12 +312,12 @@ mod tests {
 
     #[test]
     fn without_a_check_nothing_holds() {
-        for (verdict, holds) in [(None, false), (Some("not made"), false), (Some("holds"), true)] {
+        for (verdict, holds) in [(None, false), (Some(NotMade), false), (Some(Holds), true)] {
             let mut story = Story::default();
-            story.verdict.word = "holds".into();
+            story.verdict.word = RunVerdict::Holds;
             story.verdict.findings.extend(verdict.map(|verdict| FindingInfo {
                 check: "invariants".into(),
-                verdict: verdict.into(),
+                verdict,
                 detail: String::new(),
             }));
             let page = page(&story);

@@ -6,6 +6,7 @@
 //! second or two. `web/src/story.ts` describes the same format for the page.
 
 use raftq_results::failover::Failovers;
+use raftq_results::verdicts::{CheckVerdict, RunVerdict};
 use serde::Serialize;
 
 /// The version of this format.
@@ -119,7 +120,7 @@ pub struct RunInfo {
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
 pub struct VerdictInfo {
     /// `holds`, `violated`, `undecided`, `a rule never matched` or `failed`.
-    pub word: String,
+    pub word: RunVerdict,
     /// The exit code of the process.
     pub exit_code: u8,
     /// The result of each check.
@@ -140,12 +141,12 @@ pub struct VerdictInfo {
 }
 
 /// One check.
-#[derive(Debug, Clone, Default, PartialEq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct FindingInfo {
     /// Its name.
     pub check: String,
     /// `holds`, `violated`, `undecided` or `not made`.
-    pub verdict: String,
+    pub verdict: CheckVerdict,
     /// In words.
     pub detail: String,
 }

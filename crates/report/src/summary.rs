@@ -11,6 +11,7 @@ use raftq_results::session_summary::SessionSummary;
 use raftq_results::stored_run::StoredRun;
 use raftq_results::timeline::Timeline;
 use raftq_results::verdict_stored::Summary;
+use raftq_results::verdicts::RunVerdict;
 
 /// The summary of a run or of a session.
 #[derive(Debug)]
@@ -56,11 +57,11 @@ impl AnySummary {
         }
     }
 
-    /// Its verdict in a word, and the exit code.
-    pub(super) fn verdict(&self) -> (String, u8) {
+    /// Its verdict, and the exit code.
+    pub(super) fn verdict(&self) -> (RunVerdict, u8) {
         match self {
-            Self::Run(summary) => (summary.verdict.to_string(), summary.exit_code),
-            Self::Session(session) => (session.verdict.to_string(), session.exit_code),
+            Self::Run(summary) => (summary.verdict, summary.exit_code),
+            Self::Session(session) => (session.verdict, session.exit_code),
         }
     }
 
@@ -72,7 +73,7 @@ impl AnySummary {
         };
         let info = |finding: &raftq_results::verdict_stored::Finding| FindingInfo {
             check: finding.check.clone(),
-            verdict: finding.verdict.to_string(),
+            verdict: finding.verdict,
             detail: finding.detail.clone(),
         };
         findings.iter().map(info).collect()

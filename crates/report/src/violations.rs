@@ -8,6 +8,7 @@ use super::events::Event;
 use super::story::{Band, EvidenceInfo, FindingInfo, Micros, Step, Story, ViolationInfo};
 use raftq_common::check::CheckName;
 use raftq_results::facts::Fact;
+use raftq_results::verdicts::CheckVerdict::Violated;
 use std::time::Duration;
 
 /// Of the faults before a violation, those in force are listed, and so many of the latest.
@@ -31,7 +32,7 @@ pub fn headline(detail: &str) -> &str {
 /// Returns the violations of a story that is otherwise complete.
 pub(super) fn of(story: &Story, events: &[Event]) -> Vec<ViolationInfo> {
     let violated: Vec<&FindingInfo> =
-        story.verdict.findings.iter().filter(|it| it.verdict == "violated").collect();
+        story.verdict.findings.iter().filter(|found| found.verdict == Violated).collect();
     let mut all: Vec<ViolationInfo> = Vec::new();
     for (i, finding) in violated.iter().enumerate() {
         let check = finding.check.as_str();
@@ -198,7 +199,7 @@ mod tests {
         }];
         let finding = |check: &&str| FindingInfo {
             check: (*check).into(),
-            verdict: "violated".into(),
+            verdict: Violated,
             detail: format!("about {check}; its evidence:\nfirst"),
         };
         story.verdict.findings = checks.iter().map(finding).collect();

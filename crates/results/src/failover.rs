@@ -1,8 +1,8 @@
 //! How long each fault was felt, and how long the user's application was down.
 
 use super::run_record::Checked;
-use super::verdicts::CheckVerdict;
 use raftq_common::check::CheckName;
+use raftq_common::ledger::Outcome;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -135,20 +135,22 @@ impl Failovers {
     pub fn checked(&self) -> Option<Checked> {
         let app = self.application.as_ref()?;
         let limit = app.max_downtime_s?;
-        let (verdict, doubt) = if app.downtime_s > limit {
-            (CheckVerdict::Violated, String::new())
+        let (outcome, doubt) = if app.downtime_s > limit {
+            (Outcome::Violated, String::new())
         } else if app.is_down {
-            (CheckVerdict::Undecided, ", but raftq ended before the outage did".into())
+            (Outcome::Missing, ", but raftq ended before the outage did".into())
         } else if !app.unrecovered.is_empty() {
-            (CheckVerdict::Undecided, ", so let the fault last longer than that".into())
+            (Outcome::Missing, ", so let the fault last longer than that".into())
         } else if app.unobserved_s > limit {
             let pause = app.unobserved_s;
-            (CheckVerdict::Undecided, format!(", but the probe has paused for {pause:.2} s"))
+            (Outcome::Missing, format!(", but the probe has paused for {pause:.2} s"))
+        } else if app.requests > app.failed {
+            (Outcome::Passed, String::new())
         } else {
-            (CheckVerdict::Holds, String::new())
+            (Outcome::Missing, ", but no request of the probe succeeded in that time".into())
         };
         let detail = format!("{app}; the limit is {limit} s{doubt}");
-        Some(Checked::new(CheckName::Downtime, (verdict, detail)))
+        Some(Checked::new(CheckName::Downtime, outcome, detail))
     }
 }
 
@@ -188,6 +190,7 @@ impl fmt::Display for Application {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::verdicts::CheckVerdict;
 
     #[test]
     fn a_limit_holds_only_if_the_application_was_seen_to_keep_it() {
@@ -213,7 +216,7 @@ mod tests {
                 ..Application::default()
             });
             let all = Failovers { application, ..Failovers::default() };
-            assert_eq!(all.checked().map(|it| it.verdict), expected, "{all:?}");
+            assert_eq!(all.checked().map(|checked| checked.verdict()), expected, "{all:?}");
         }
     }
 
@@ -228,8 +231,8 @@ mod tests {
                 ..Application::default()
             });
             let all = Failovers { application, ..Failovers::default() };
-            let Checked { verdict, detail, .. } = all.checked().expect("a limit");
-            assert_eq!(verdict, expected);
+            let Checked { ledger, detail, .. } = all.checked().expect("a limit");
+            assert_eq!(ledger.verdict(), expected);
             assert!(detail.contains(">13.76 s, and did not recover during the fault"), "{detail}");
         }
     }

@@ -39,6 +39,8 @@ pub enum Missing {
     Events,
     /// A fault was not applied, or did not reach the program.
     Fault,
+    /// A situation that the scenario requires was not seen.
+    Situation,
     /// The remaining steps were left out.
     Steps,
     /// A fault was not undone, or did more than its rule says.
@@ -91,6 +93,7 @@ impl Missing {
             | Self::Packets
             | Self::Events
             | Self::Fault
+            | Self::Situation
             | Self::Steps
             | Self::Healing
             | Self::Members

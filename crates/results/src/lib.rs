@@ -5,6 +5,7 @@
 //! stored_run/                  the reader of a directory
 //! ownership                    the owner of the files under sudo
 //! run_record gap               what was asked for, judged and missed; the verdict from that
+//! claims                       what a stored run shows of one check
 //! obligations                  what the user has declared, and whether it was observed
 //! verdict_stored               summary.json: what was judged
 //! outcome wire_outcome capture what rules did, what was read on the wire, what was recorded
@@ -26,6 +27,7 @@
 #![cfg_attr(not(test), warn(clippy::cast_possible_truncation))]
 
 pub mod capture;
+pub mod claims;
 pub mod commands;
 pub mod directory;
 pub mod event;

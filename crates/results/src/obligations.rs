@@ -35,6 +35,8 @@ pub enum Declared {
     AdapterPath(String),
     /// A limit of the scenario, by its key. A check has to apply it.
     Limit(&'static str),
+    /// A word in the scenario's `require`. It has to happen after the rules have started.
+    Situation(&'static str),
     /// The acknowledged writes. They have to be read at the end.
     Writes,
 }
@@ -92,6 +94,7 @@ impl Declared {
             Self::Protocol | Self::DescriptionPath(_) => Missing::Messages,
             Self::AdapterPath(_) => Missing::History,
             Self::Limit(_) => Missing::Checks,
+            Self::Situation(_) => Missing::Situation,
             Self::Writes => Missing::FinalReads,
         }
     }
@@ -107,6 +110,7 @@ impl Declared {
             Self::DescriptionPath(path) => format!("no message had the description's {path}"),
             Self::AdapterPath(path) => format!("no response had the adapter's {path}"),
             Self::Limit(key) => format!("the limit `{key}` was not applied"),
+            Self::Situation(word) => format!("the scenario requires `{word}`, and none was seen"),
             Self::Writes => "acknowledged writes were not read at the end".into(),
         }
     }
@@ -126,6 +130,7 @@ impl Declared {
             Self::AdapterPath(path) if path == "connect" => "run it again with valid credentials",
             Self::AdapterPath(_) => "`raftq adapter check` shows the responses",
             Self::Limit(_) => "add its check to `checks`, or remove it",
+            Self::Situation(_) => "without `require` the run need not test that",
             Self::Writes => "`checks` without `durable` allows that",
         }
     }

@@ -7,6 +7,7 @@ use super::hosts::HostOutcome;
 use super::run_record::{Finding, RunRecord};
 use super::verdicts::CheckVerdict;
 use super::wire_outcome::WireOutcome;
+use raftq_common::ledger::Ledger;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
@@ -206,20 +207,20 @@ impl Outcome {
                 && wire.coverage.unread_bytes == 0
                 && wire.gap().is_none();
             if (is_read || !names_protocol) && !wire.says_something() {
-                checked.verdict = CheckVerdict::NotMade;
+                checked.ledger = Ledger::default();
             }
             checked
         });
         let mut downtime = self.failovers.checked();
-        if let Some(it) = downtime.as_mut().filter(|it| it.verdict == CheckVerdict::Holds)
+        if let Some(downtime) = &mut downtime
+            && downtime.verdict() == CheckVerdict::Holds
             && self.interrupted
         {
-            it.verdict = CheckVerdict::Undecided;
-            it.detail += ", but raftq was interrupted; let the rules end, or use --for";
+            downtime.cast_doubt("raftq was interrupted; let the rules end, or use --for");
         }
         let checked = checked.chain(downtime).collect();
         let record = RunRecord { named: Vec::new(), checked, gaps: self.gaps.clone() };
-        let decided = record.decide();
+        let decided = record.decide_session();
         // Rules that may have been left in the firewall are more urgent than a violation.
         if self.exit_code == ENVIRONMENT {
             return Self { findings: decided.checks, ..self };

@@ -1,16 +1,20 @@
 //! The record of a run: what was asked for, what was judged, and every gap.
 //!
-//! [`RunRecord::decide`] is the only source of a run's verdict. A run holds only if every named
-//! check was made, no check is violated or undecided, and no gap prevents it.
+//! [`RunRecord::decide`] derives a run's verdict from the ledgers of its checks. A run holds only if
+//! a check holds, every named one was made, none is violated or undecided, and no gap prevents it.
 
 use super::gap::{Gap, Missing};
 use super::verdicts::{CheckVerdict, RunVerdict};
 use raftq_common::check::CheckName;
+use raftq_common::ledger::{Ledger, Outcome, Source};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The `check` of findings that are about the whole run.
 pub const RUN: &str = "run";
+
+/// Why a run without any evidence is undecided.
+pub const NOTHING_JUDGED: &str = "nothing was judged";
 
 /// What is known of a run.
 #[derive(Debug, Default)]
@@ -28,10 +32,18 @@ pub struct RunRecord {
 pub struct Checked {
     /// The check.
     pub check: CheckName,
-    /// Its verdict.
-    pub verdict: CheckVerdict,
+    /// The outcomes of its subjects.
+    pub ledger: Ledger,
     /// The evidence, or the reason.
     pub detail: String,
+    /// See [`Finding::sources`].
+    pub sources: Vec<Source>,
+    /// The node that it is about, if it is about one.
+    pub node: Option<String>,
+    /// The history that it is about, if it is about one.
+    pub history: Option<String>,
+    /// See [`Finding::doubt`].
+    pub doubt: Option<String>,
 }
 
 /// The result of one check, or a reason why the run is undecided.
@@ -43,6 +55,21 @@ pub struct Finding {
     pub verdict: CheckVerdict,
     /// The details as text.
     pub detail: String,
+    /// The outcomes of the check's subjects, from which the verdict follows.
+    #[serde(default, skip_serializing_if = "Ledger::is_empty")]
+    pub counts: Ledger,
+    /// The sources that have shown a violation. Otherwise those that were complete, and had none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sources: Vec<Source>,
+    /// The node that it is about, if it is about one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node: Option<String>,
+    /// The history that it is about, if it is about one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub history: Option<String>,
+    /// What else in the run has made the check's own result undecided.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub doubt: Option<String>,
 }
 
 /// The verdict that follows from a record.
@@ -60,74 +87,173 @@ pub struct Decided {
 }
 
 impl Checked {
-    /// The result of a check, from its verdict and its detail.
+    /// The result of a check, from the outcomes of its subjects.
     #[must_use]
-    pub fn new(check: CheckName, (verdict, detail): (CheckVerdict, impl Into<String>)) -> Self {
-        Self { check, verdict, detail: detail.into() }
+    pub fn new(check: CheckName, ledger: impl Into<Ledger>, detail: impl Into<String>) -> Self {
+        let (ledger, detail) = (ledger.into(), detail.into());
+        Self { check, ledger, detail, sources: Vec::new(), node: None, history: None, doubt: None }
+    }
+
+    /// A check that had nothing to judge.
+    #[must_use]
+    pub fn not_made(check: CheckName, why: impl Into<String>) -> Self {
+        Self::new(check, Ledger::default(), why)
+    }
+
+    /// Adds sources of its evidence.
+    #[must_use]
+    pub fn with_sources(mut self, sources: impl IntoIterator<Item = Source>) -> Self {
+        self.sources.extend(sources);
+        self.sources.sort_unstable();
+        self.sources.dedup();
+        self
+    }
+
+    /// Its verdict.
+    #[must_use]
+    pub const fn verdict(&self) -> CheckVerdict {
+        self.ledger.verdict()
+    }
+
+    /// Makes it undecided: `why` may explain its violation, or hide one.
+    pub fn cast_doubt(&mut self, why: &str) {
+        match self.verdict() {
+            CheckVerdict::Violated => self.ledger = self.ledger.doubted(),
+            _ => self.ledger.record(Outcome::Missing),
+        }
+        self.detail = format!("{}, but {why}", self.detail);
+        self.doubt = Some(why.into());
+    }
+}
+
+impl Finding {
+    /// A finding that is not about one of raftq's checks, such as that of a user's test.
+    #[must_use]
+    pub fn new(
+        check: impl Into<String>,
+        counts: impl Into<Ledger>,
+        detail: impl Into<String>,
+    ) -> Self {
+        let counts = counts.into();
+        Self {
+            check: check.into(),
+            verdict: counts.verdict(),
+            detail: detail.into(),
+            counts,
+            sources: Vec::new(),
+            node: None,
+            history: None,
+            doubt: None,
+        }
+    }
+
+    /// Its counts. Files of earlier releases have only the verdict.
+    #[must_use]
+    pub fn ledger(&self) -> Ledger {
+        if self.counts.verdict() == self.verdict { self.counts } else { restored(self.verdict) }
+    }
+}
+
+impl From<Checked> for Finding {
+    fn from(Checked { check, ledger, detail, sources, node, history, doubt }: Checked) -> Self {
+        Self { sources, node, history, doubt, ..Self::new(check.word(), ledger, detail) }
+    }
+}
+
+/// The smallest ledger with a verdict that was read from a file.
+pub(super) fn restored(verdict: CheckVerdict) -> Ledger {
+    match verdict {
+        CheckVerdict::Holds => Outcome::Passed.into(),
+        CheckVerdict::Violated => Outcome::Violated.into(),
+        CheckVerdict::Undecided => Outcome::Missing.into(),
+        CheckVerdict::NotMade => Ledger::default(),
     }
 }
 
 impl RunRecord {
-    /// Derives the verdict.
+    /// Derives the verdict of an experiment. Without any evidence it is undecided.
     #[must_use]
     pub fn decide(&self) -> Decided {
+        self.decide_with(Ledger::default())
+    }
+
+    /// Derives the verdict of an attached session, which needs no check. Its faults are its
+    /// subject: each one that was not observed is a gap.
+    #[must_use]
+    pub fn decide_session(&self) -> Decided {
+        self.decide_with(Outcome::Passed.into())
+    }
+
+    fn decide_with(&self, mut ledger: Ledger) -> Decided {
         let is_tried =
             |check: &&CheckName| self.checked.iter().any(|one| one.check.asked_as() == **check);
         let untried = self.named.iter().filter(|check| !is_tried(check));
-        let untried = untried.map(|check| Checked::new(*check, (CheckVerdict::NotMade, "")));
+        let untried = untried.map(|check| Checked::not_made(*check, ""));
         let checks: Vec<Finding> =
             self.checked.iter().cloned().chain(untried).map(|one| self.finding(one)).collect();
-        let first = |missing| self.gaps.iter().find(|gap| gap.missing == missing);
-        let gap = |missing, verdict| Some((verdict, Some(first(missing)?.cause.clone())));
-        let check = |verdict| checks.iter().find(|finding| finding.verdict == verdict);
         let preventing = || self.gaps.iter().filter(|gap| gap.missing.prevents_holds());
-        let undecided = || {
-            let of_check = |one: &Finding| format!("{}: {}", one.check, one.detail);
-            let why = preventing().next().map(|gap| gap.cause.clone());
-            let why = why.or_else(|| check(CheckVerdict::Undecided).map(of_check))?;
-            Some((RunVerdict::Undecided, Some(why)))
+        ledger += checks.iter().map(Finding::ledger).sum();
+        ledger.record_many(Outcome::Missing, preventing().count() as u64);
+        let (verdict, why) = match ledger.verdict() {
+            CheckVerdict::Holds => (RunVerdict::Holds, None),
+            CheckVerdict::Violated => (RunVerdict::Violated, None),
+            CheckVerdict::Undecided | CheckVerdict::NotMade => {
+                let (verdict, why) = self.obstacle(&checks);
+                (verdict, Some(why))
+            }
         };
-        let (verdict, why) = check(CheckVerdict::Violated)
-            .map(|_| (RunVerdict::Violated, None))
-            .or_else(|| gap(Missing::Control, RunVerdict::Failed))
-            // These explain a rule that never matched.
-            .or_else(|| gap(Missing::Members, RunVerdict::Undecided))
-            .or_else(|| gap(Missing::Host, RunVerdict::Undecided))
-            .or_else(|| gap(Missing::RestOfRun, RunVerdict::Undecided))
-            .or_else(|| gap(Missing::Packets, RunVerdict::Undecided))
-            .or_else(|| gap(Missing::Healing, RunVerdict::Undecided))
-            .or_else(|| gap(Missing::Match, RunVerdict::NeverMatched))
-            .or_else(undecided)
-            .unwrap_or((RunVerdict::Holds, None));
         let gaps = preventing()
             // A violation ends the steps.
             .filter(|gap| gap.missing != Missing::Steps || verdict != RunVerdict::Violated)
             .filter(|gap| !matches!(gap.missing, Missing::Control | Missing::Match))
-            .map(|gap| Finding {
-                check: RUN.into(),
-                verdict: CheckVerdict::Undecided,
-                detail: gap.cause.clone(),
-            });
+            .map(|gap| Finding::new(RUN, Outcome::Missing, &gap.cause));
         Decided { verdict, why, gaps: gaps.collect(), checks }
     }
 
-    /// What a check says, given the gaps and whether it was named.
-    fn finding(&self, Checked { check, verdict, detail }: Checked) -> Finding {
-        let gap = |matters: fn(Missing, CheckName) -> bool| {
-            let gap = self.gaps.iter().find(|gap| matters(gap.missing, check))?;
-            Some(format!("{detail}, but {}", gap.cause))
-        };
-        let doubt = match verdict {
-            CheckVerdict::Holds => gap(Missing::hides),
-            CheckVerdict::Violated => gap(Missing::explains),
-            CheckVerdict::NotMade if self.named.contains(&check) => {
-                let colon = if detail.is_empty() { "" } else { ": " };
-                Some(format!("it is named in `checks`, and was not made{colon}{detail}"))
+    /// The verdict of a run that neither holds nor is violated, and its main cause.
+    fn obstacle(&self, checks: &[Finding]) -> (RunVerdict, String) {
+        const BY_PRECEDENCE: [(Missing, RunVerdict); 7] = [
+            (Missing::Control, RunVerdict::Failed),
+            // These explain a rule that never matched.
+            (Missing::Members, RunVerdict::Undecided),
+            (Missing::Host, RunVerdict::Undecided),
+            (Missing::RestOfRun, RunVerdict::Undecided),
+            (Missing::Packets, RunVerdict::Undecided),
+            (Missing::Healing, RunVerdict::Undecided),
+            (Missing::Match, RunVerdict::NeverMatched),
+        ];
+        for (missing, verdict) in BY_PRECEDENCE {
+            if let Some(gap) = self.gaps.iter().find(|gap| gap.missing == missing) {
+                return (verdict, gap.cause.clone());
             }
-            CheckVerdict::NotMade | CheckVerdict::Undecided => None,
+        }
+        let gap = self.gaps.iter().find(|gap| gap.missing.prevents_holds());
+        let check = checks.iter().find(|finding| finding.verdict == CheckVerdict::Undecided);
+        let why = match (gap, check) {
+            (Some(gap), _) => gap.cause.clone(),
+            (None, Some(Finding { check, detail, .. })) => format!("{check}: {detail}"),
+            (None, None) => NOTHING_JUDGED.into(),
         };
-        let verdict = if doubt.is_some() { CheckVerdict::Undecided } else { verdict };
-        Finding { check: check.word().into(), verdict, detail: doubt.unwrap_or(detail) }
+        (RunVerdict::Undecided, why)
+    }
+
+    /// What a check says, given the gaps and whether it was named.
+    fn finding(&self, mut checked: Checked) -> Finding {
+        let (check, verdict) = (checked.check, checked.verdict());
+        let matters = |gap: &&Gap| match verdict {
+            CheckVerdict::Holds => gap.missing.hides(check),
+            CheckVerdict::Violated => gap.missing.explains(check),
+            CheckVerdict::NotMade | CheckVerdict::Undecided => false,
+        };
+        if let Some(gap) = self.gaps.iter().find(matters) {
+            checked.cast_doubt(&gap.cause);
+        } else if verdict == CheckVerdict::NotMade && self.named.contains(&check) {
+            let why = &checked.detail;
+            let colon = if why.is_empty() { "" } else { ": " };
+            checked.detail = format!("it is named in `checks`, and was not made{colon}{why}");
+            checked.ledger = checked.ledger.requiring(1);
+        }
+        checked.into()
     }
 }
 
@@ -142,7 +268,8 @@ mod tests {
         checked: &[(CheckName, CheckVerdict)],
         gaps: &[Missing],
     ) -> (RunVerdict, Vec<CheckVerdict>) {
-        let checked = checked.iter().map(|(check, verdict)| Checked::new(*check, (*verdict, "x")));
+        let checked =
+            checked.iter().map(|(check, verdict)| Checked::new(*check, restored(*verdict), "x"));
         let gaps = gaps.iter().map(|missing| Gap::new(*missing, "why", (1.0, 2.0)));
         let record =
             RunRecord { named: named.to_vec(), checked: checked.collect(), gaps: gaps.collect() };
@@ -155,6 +282,13 @@ mod tests {
         let schema = serde_json::json!(schemars::schema_for!(Missing));
         let kinds = schema["oneOf"].as_array().expect("a list of kinds").iter();
         kinds.map(|kind| serde_json::from_value(kind["const"].clone()).expect("a kind")).collect()
+    }
+
+    #[test]
+    fn only_a_session_needs_no_check() {
+        assert_eq!(decided(&[], &[], &[]).0, RunVerdict::Undecided);
+        assert_eq!(decided(&[], &[(Durable, NotMade)], &[]).0, RunVerdict::Undecided);
+        assert_eq!(RunRecord::default().decide_session().verdict, RunVerdict::Holds);
     }
 
     #[test]

@@ -4,7 +4,7 @@ use super::directory::SUMMARY;
 use super::outcome::Outcome;
 use super::run_record::Finding;
 use super::timeline::Timeline;
-use super::verdicts::RunVerdict;
+use super::verdicts::{CheckVerdict, RunVerdict};
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 use std::{fs, io};
@@ -23,6 +23,9 @@ pub struct SessionSummary {
     pub adapter: Option<String>,
     /// The overall verdict.
     pub verdict: RunVerdict,
+    /// Whether any check was made. If not, `holds` says only that the rules did what they say.
+    #[serde(default)]
+    pub checked: bool,
     /// The exit code of the process.
     pub exit_code: u8,
     /// Results for Raft's invariants, if the wire was read, and for the downtime.
@@ -43,6 +46,7 @@ impl SessionSummary {
             rules: rules.to_owned(),
             adapter,
             verdict,
+            checked: has_check(&network.findings),
             exit_code: network.exit_code,
             findings: network.findings.clone(),
             timeline,
@@ -65,7 +69,8 @@ impl SessionSummary {
     pub fn read(text: &str) -> Result<Self, String> {
         let read: Self = serde_json::from_str(text).map_err(|e| e.to_string())?;
         if read.raftq_session == VERSION {
-            Ok(read)
+            // Earlier releases do not have that field.
+            Ok(Self { checked: has_check(&read.findings), ..read })
         } else {
             Err(format!("version {} of the format; this raftq reads {VERSION}", read.raftq_session))
         }
@@ -76,4 +81,8 @@ impl SessionSummary {
         let text = serde_json::to_string_pretty(self).unwrap_or_default() + "\n";
         fs::write(directory.join(SUMMARY), text)
     }
+}
+
+fn has_check(findings: &[Finding]) -> bool {
+    findings.iter().any(|finding| finding.verdict != CheckVerdict::NotMade)
 }

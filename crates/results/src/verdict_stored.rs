@@ -4,15 +4,14 @@
 //! that they do not know: fields are added without a new version.
 
 use super::event::Happened;
-use super::gap::Gap;
+use super::gap::{Gap, Missing};
 use super::outcome::Outcome;
-use super::outcome::VIOLATED;
 use super::run_record::RUN;
 use super::timeline::Timeline;
-use super::verdicts::{CheckVerdict, RunVerdict};
+use super::verdicts::RunVerdict;
 use raftq_common::check::CheckName;
 use raftq_common::keyword::Keyword;
-use raftq_common::schema;
+use raftq_common::{ledger, schema};
 use raftq_harness::adapter::{Program, Unmatched};
 use raftq_harness::check::Judgement;
 use raftq_harness::clients::{Counts, Limit, Window};
@@ -173,15 +172,22 @@ impl Summary {
             .map_err(|e| raftq_common::Error::new(format!("{}: {e}", path.display())))
     }
 
-    /// Notes that a file could not be written: a failure of the host, which does not change the
-    /// verdict.
+    /// Notes that a file could not be written. The run has then failed, unless it is violated.
     pub fn unwritten(&mut self, file: &str, why: &str) {
         let detail = format!("{file} could not be written: {why}");
-        self.findings.push(Finding { check: RUN.into(), verdict: CheckVerdict::Undecided, detail });
-        if self.exit_code != VIOLATED {
-            self.verdict = RunVerdict::Failed;
-            self.exit_code = self.verdict.exit_code();
+        self.findings.push(Finding::new(RUN, ledger::Outcome::Missing, detail));
+        self.verdict = self.verdict.or_worse(RunVerdict::Failed);
+        self.exit_code = self.verdict.exit_code();
+    }
+
+    /// Whether the user ended the run early.
+    #[must_use]
+    pub fn was_interrupted(&self) -> bool {
+        if self.gaps.is_empty() {
+            // The first release has no gaps.
+            return self.findings.iter().any(|finding| finding.detail == CUT_SHORT);
         }
+        self.gaps.iter().any(|gap| gap.missing == Missing::RestOfRun)
     }
 }
 

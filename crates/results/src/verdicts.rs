@@ -8,7 +8,7 @@ use std::fmt;
 pub use raftq_common::ledger::CheckVerdict;
 
 /// The result of a run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum RunVerdict {
     /// Nothing contradicts what the system promises.
@@ -16,6 +16,7 @@ pub enum RunVerdict {
     /// A check was violated.
     Violated,
     /// There is no definite result.
+    #[default]
     Undecided,
     /// A rule never matched a packet, so its effect was not tested.
     #[serde(rename = "a rule never matched")]
@@ -35,6 +36,18 @@ impl RunVerdict {
             NEVER_MATCHED => Self::NeverMatched,
             ENVIRONMENT => Self::Failed,
             _ => return None,
+        })
+    }
+
+    /// The worse of two verdicts. What becomes known after a run can never improve its verdict.
+    #[must_use]
+    pub fn or_worse(self, other: Self) -> Self {
+        std::cmp::max_by_key(self, other, |verdict| match verdict {
+            Self::Holds => 0,
+            Self::Undecided => 1,
+            Self::NeverMatched => 2,
+            Self::Failed => 3,
+            Self::Violated => 4,
         })
     }
 

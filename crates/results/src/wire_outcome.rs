@@ -286,7 +286,7 @@ impl WireOutcome {
         } else if self.is_violated() && protocols::named(&self.protocol).is_err() {
             detail += RESTS_ON_DESCRIPTION;
         }
-        Checked { check: CheckName::Invariants, verdict, detail }
+        Checked::new(CheckName::Invariants, super::run_record::restored(verdict), detail)
     }
 
     /// Why no invariant was tested.

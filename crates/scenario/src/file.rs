@@ -26,6 +26,7 @@ pub(super) struct ScenarioFile {
     pub(super) settle: Option<Duration>,
     pub(super) rules: RulesAt,
     pub(super) checks: Vec<CheckWord>,
+    pub(super) require: Vec<crate::situation::Situation>,
     pub(super) recovers_within: Option<Duration>,
     pub(super) progress_within: Option<Nanos>,
     pub(super) elections: Option<ElectionLimits>,

@@ -15,6 +15,7 @@ mod find;
 mod limits;
 mod parse;
 mod schema;
+mod situation;
 mod tree;
 
 use file::{CheckWord, RulesAt, ScenarioFile};
@@ -41,6 +42,7 @@ use std::path::{Path, PathBuf};
 pub use file::{CountedFrom, ElectionLimits, TopologyWord};
 pub use find::Find;
 pub use schema::schema;
+pub use situation::Situation;
 
 /// Limit of nodes that raftq starts: each needs an address, and two cores must carry the network.
 pub const NODES_MAX: u32 = 30;
@@ -95,6 +97,8 @@ pub struct Scenario {
     pub checks: Vec<CheckName>,
     /// Whether the usual checks are made, too, as far as they apply.
     pub default_checks: bool,
+    /// What has to happen, or the run is undecided.
+    pub require: Vec<Situation>,
     /// The limits of the check `elections`, if that is asked for.
     pub elections: Option<ElectionLimits>,
     /// Limit of the time from healing until writes succeed again.
@@ -414,6 +418,7 @@ impl Scenario {
             settle: or(file.settle, Nanos::from_secs(3)),
             default_checks: file.checks.is_empty() || file.checks.contains(&CheckWord::Default),
             checks: file.checks.iter().filter_map(|word| word.named()).collect(),
+            require: file.require,
             elections: file.elections,
             recovers_within: or(file.recovers_within, Nanos::from_secs(10)),
             sets_recovery_limit: file.recovers_within.is_some()

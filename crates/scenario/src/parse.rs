@@ -4,6 +4,7 @@ use super::file::{
     CheckWord, ClusterFields, CountedFrom, DISKS, ElectionLimits, RulesAt, ScenarioFile,
     TopologyWord, check_words,
 };
+use super::situation::Situation;
 use super::{CLIENTS_MAX, Load, NODES_MAX};
 use raftq_common::check::CheckName;
 use raftq_common::number::to_u32;
@@ -29,6 +30,7 @@ const OWN_KEYS: &[&str] = &[
     "lasts",
     "settle",
     "checks",
+    "require",
     "recovers_within",
     "available_within",
     "progress",
@@ -132,6 +134,7 @@ pub(super) fn scenario(reader: &mut Reader<'_>, root: &Node) -> Option<ScenarioF
         progress_within: progress_within.or(names(CheckName::Progress).then_some(PROGRESS)),
         elections: election_limits.or(names(CheckName::Elections).then_some(NO_ELECTION)),
         checks,
+        require: reader.field(&object, "require", situations).unwrap_or_default(),
         recovers_within: reader.field(&object, "recovers_within", limit),
         available_within: reader.field(&object, "available_within", gap),
         probe: reader.field(&object, "probe", raftq_core::rules::read_probe),
@@ -140,6 +143,10 @@ pub(super) fn scenario(reader: &mut Reader<'_>, root: &Node) -> Option<ScenarioF
         rules,
     };
     Some(file)
+}
+
+fn situations(reader: &mut Reader<'_>, node: &Node) -> Option<Vec<Situation>> {
+    reader.one_or_list(node, |reader, node| Some(reader.one_of(node, Situation::words())?.value))
 }
 
 /// Sets the limits of a check, and reports it if the check has others already.

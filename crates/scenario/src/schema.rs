@@ -116,6 +116,8 @@ fn find() -> Value {
 
 fn check_keys() -> Vec<Key> {
     let words: Vec<_> = check_words().map(|(word, _)| word).collect();
+    let situations: Vec<_> = crate::situation::Situation::words().map(|(word, _)| word).collect();
+    let situation = json!({ "enum": situations });
     let (with_progress, with_elections) = (object([progress()]), object([elections()]));
     let check = json!({ "anyOf": [{ "enum": words }, with_progress, with_elections] });
     vec![
@@ -124,6 +126,12 @@ fn check_keys() -> Vec<Key> {
             &json!({ "type": "array", "items": check }),
             "The checks to run. A named check that cannot be made is undecided. Default: \
              `default`, which is all that apply except `available`, `progress` and `elections`.",
+        ),
+        key(
+            "require",
+            &json!({ "anyOf": [situation, { "type": "array", "items": situation }] }),
+            "What has to happen after the rules have started, or the run is undecided: an \
+             `election` is won, or a message such as a `snapshot` reaches a node.",
         ),
         key(
             "recovers_within",

@@ -44,6 +44,7 @@ mod zones;
 
 use crate::history::{self, Calls};
 use raftq_common::check::CheckName;
+use raftq_common::ledger::{Ledger, Outcome};
 use rustc_hash::FxHashSet;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -103,6 +104,12 @@ impl Judgement {
         Self { checks, notes: calls.notes.clone() }
     }
 
+    /// The evidence of all its checks.
+    #[must_use]
+    pub fn ledger(&self) -> Ledger {
+        self.checks.iter().map(Check::ledger).sum()
+    }
+
     /// The check with the worst verdict: violated before undecided before holds.
     #[must_use]
     pub fn worst(&self) -> Option<&Check> {
@@ -125,6 +132,16 @@ impl fmt::Display for Verdict {
 }
 
 impl Check {
+    /// Its evidence. A checker that found no contradiction has passed only what it has checked.
+    #[must_use]
+    pub fn ledger(&self) -> Ledger {
+        match self.verdict {
+            Verdict::Holds => Ledger { passed: self.operations as u64, ..Ledger::default() },
+            Verdict::Violated { .. } => Outcome::Violated.into(),
+            Verdict::Undecided { .. } => Outcome::Missing.into(),
+        }
+    }
+
     /// The check of a whole history. `result` is the verdict, unless that is "holds".
     pub(crate) fn of(name: CheckName, calls: &Calls, result: Result<(), Verdict>) -> Self {
         let made = || calls.calls.iter().filter(|call| call.kind != history::Kind::Fail);

@@ -179,7 +179,14 @@ mod tests {
     #[test]
     fn all_cores_find_the_verdict_of_one() {
         let (workload, promises) = ((&Register as &dyn Workload).name(), [].into());
-        let header = Header { raftq_history: 1, workload, promises, isolation: None, seed: 0 };
+        let header = Header {
+            raftq_history: 1,
+            doubts: [].into(),
+            workload,
+            promises,
+            isolation: None,
+            seed: 0,
+        };
         let (notes, unsure, initial) = (Vec::new(), None, Some(serde_json::Value::Null));
         let calls = Calls { header, calls: Vec::new(), notes, unsure, initial, are_texts: false };
         let mut verdicts = Vec::new();

@@ -106,6 +106,13 @@ impl Comparison {
         }
     }
 
+    /// Whether the nodes are asked for a digest, and one of them gives none.
+    #[must_use]
+    pub fn has_failing_digest(&self) -> bool {
+        let digest = Request::Extra(Extra::Digest, Value::Null);
+        self.has_digest && self.nodes.iter().any(|&node| self.value(node, &digest).is_none())
+    }
+
     fn call(&self, node: usize, request: &Request) -> Option<Response> {
         (self.sessions)(node).ok()?.call(request, CALL).ok()
     }

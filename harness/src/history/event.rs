@@ -41,6 +41,9 @@ pub struct Header {
     /// The seed of the clients' random choices.
     #[serde(default)]
     pub seed: u64,
+    /// By check, what the run knew that makes its result undecided, such as a clock fault.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub doubts: BTreeMap<String, String>,
 }
 
 /// One line: an operation begins or ends.

@@ -23,7 +23,8 @@ const EXAMPLE: &str = r#"{"t":1,"process":1,"type":"invoke","f":"read","key":"k"
 /// Where the format is described, for errors.
 const HELP: &str = "docs/histories.md has the format";
 
-const HEADER_KEYS: [&str; 5] = ["raftq_history", "workload", "promises", "isolation", "seed"];
+const HEADER_KEYS: [&str; 6] =
+    ["raftq_history", "workload", "promises", "isolation", "seed", "doubts"];
 
 const KEYS: [&str; 12] = [
     "t", "process", "client", "type", "f", "key", "value", "done", "final", "node", "error",

@@ -7,6 +7,7 @@
 //! file      reads a file as text (gzip, encodings, standard input) and detects its format
 //! lines     converts raftq's own `history.jsonl` to calls
 //! stored    keeps the values of calls in little memory; abridged: parses long ones quickly
+//! doubts    adds to the header what only the run knew
 //! function  the operation that a line names
 //! shape     the values that a workload allows
 //! jepsen    converts histories of Jepsen and Knossos to calls
@@ -15,6 +16,7 @@
 
 mod abridged;
 mod call;
+mod doubts;
 mod edn;
 mod event;
 mod file;
@@ -25,6 +27,7 @@ pub mod shape;
 mod stored;
 
 pub use call::{Call, Calls};
+pub use doubts::record_doubts;
 pub use event::{Event, Header, Kind, VERSION};
 pub use file::{Formats, read, value};
 pub use function::Function;

@@ -82,10 +82,20 @@ pub fn judge_calls(calls: &Calls, budget: Budget, watch: Watch<'_>) -> Result<Ju
         history::shape::BANK => bank::judge(calls),
         name => named(name)?.check(calls, budget, watch)?,
     };
-    if let Some(why) = &calls.unsure {
-        for check in judgement.checks.iter_mut().filter(|check| check.verdict == Verdict::Holds) {
-            check.verdict = Verdict::undecided(why);
-        }
+    let has_evidence = judgement.ledger().passed > 0
+        && calls.calls.iter().any(|call| call.kind == history::Kind::Ok);
+    let unsure = calls.unsure.as_deref();
+    let unsure = unsure.or((!has_evidence).then_some("no operation could be judged"));
+    for check in &mut judgement.checks {
+        let doubt = calls.header.doubts.get(check.name.word()).map(|why| crate::text::shown(why));
+        check.verdict = match (&check.verdict, doubt, unsure) {
+            (Verdict::Violated { evidence }, Some(why), _) => {
+                Verdict::undecided(format!("{why}. That may explain this: {evidence}"))
+            }
+            (Verdict::Holds, Some(why), _) => Verdict::undecided(why),
+            (Verdict::Holds, None, Some(why)) => Verdict::undecided(why),
+            _ => continue,
+        };
     }
     Ok(judgement)
 }

@@ -91,7 +91,7 @@ pub(super) fn run(args: &CheckArgs) -> ExitCode {
             }
             match judged(args, path, &interrupted) {
                 Ok(judgement) => {
-                    worst = severer(worst, code(&judgement));
+                    worst = severer(worst, judgement.ledger().verdict().exit_code());
                     if args.json {
                         all.push(json!({ "history": path, "judgement": judgement }));
                     } else {
@@ -116,7 +116,7 @@ pub(super) fn run(args: &CheckArgs) -> ExitCode {
         if worst == HOLDS
             && let Some((verdict, why)) = run_summary::objection(given, &judgements, messages)
         {
-            worst = if verdict == CheckVerdict::Violated { VIOLATED } else { UNDECIDED };
+            worst = verdict.exit_code();
             if args.json {
                 all.push(json!({ "history": given, "verdict": verdict, "why": why }));
             } else {
@@ -226,14 +226,14 @@ fn wire(
         Ok(outcome) => outcome,
         Err(why) => return (BAD_INPUT, refused(args.json, path, &why)),
     };
-    let (verdict, why) = outcome.verdict();
-    let code = match verdict {
-        CheckVerdict::Violated => VIOLATED,
-        CheckVerdict::Holds => HOLDS,
-        CheckVerdict::Undecided | CheckVerdict::NotMade => UNDECIDED,
-    };
+    let (mut verdict, mut why) = outcome.verdict();
+    if let Some(doubt) = run_summary::doubt_of_messages(path, verdict) {
+        (verdict, why) = (CheckVerdict::Undecided, Some(shown(&doubt).into_owned()));
+    }
+    let code = verdict.exit_code();
     if args.json {
-        return (code, Some(json!({ "history": path, "wire": outcome })));
+        let result = json!({ "history": path, "verdict": verdict, "why": why, "wire": outcome });
+        return (code, Some(result));
     }
     let more = if args.quiet { String::new() } else { outcome.text() };
     let why = why.map_or(String::new(), |why| format!(" ({why})"));
@@ -251,15 +251,6 @@ fn refused(json: bool, path: &Path, why: &str) -> Option<Value> {
 fn severer(one: u8, other: u8) -> u8 {
     let rank = |code: u8| [HOLDS, UNDECIDED, VIOLATED, BAD_INPUT].iter().position(|c| *c == code);
     if rank(one) >= rank(other) { one } else { other }
-}
-
-/// The exit code of a judgement.
-fn code(judgement: &Judgement) -> u8 {
-    match judgement.worst().map(|check| &check.verdict) {
-        Some(Verdict::Violated { .. }) => VIOLATED,
-        Some(Verdict::Undecided { .. }) | None => UNDECIDED,
-        Some(Verdict::Holds) => HOLDS,
-    }
 }
 
 /// The verdicts as text.

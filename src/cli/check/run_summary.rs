@@ -4,18 +4,29 @@ use raftq_common::check::CheckName;
 use raftq_harness::check::Judgement;
 use raftq_results::directory::{EVENTS, RECIPE, SUMMARY, WIRE};
 use raftq_results::gap::Missing;
+use raftq_results::run_record::RUN;
 use raftq_results::session_summary::SessionSummary;
 use raftq_results::stored_run::StoredRun;
 use raftq_results::verdicts::{CheckVerdict, RunVerdict};
 use std::path::Path;
 
-/// The checks that need the nodes, or the times of the faults.
-const NOT_REPEATED: [CheckName; 9] = {
-    use CheckName::{
-        Available, Data, Downtime, Elections, Processes, Progress, Recovers, Rejoins, Replicas,
+/// Why the run that wrote this record has not trusted its `verdict`. It could ask the nodes, and
+/// knew which of them had run or lost their data.
+pub(super) fn doubt_of_messages(record: &Path, verdict: CheckVerdict) -> Option<String> {
+    let run = StoredRun::at(record.parent().filter(|_| record.ends_with(WIRE))?);
+    let findings = match SessionSummary::read(&run.summary_text().ok()?) {
+        Ok(session) => session.findings,
+        Err(_) => run.summary().ok()?.findings,
     };
-    [Available, Data, Downtime, Elections, Processes, Progress, Recovers, Rejoins, Replicas]
-};
+    let found = findings.into_iter().find(|found| found.check == CheckName::Invariants.word())?;
+    let applies = match verdict {
+        CheckVerdict::Holds => true,
+        CheckVerdict::Violated => found.counts.suspect > 0,
+        CheckVerdict::Undecided | CheckVerdict::NotMade => false,
+    };
+    (applies && found.counts.verdict() == CheckVerdict::Undecided)
+        .then(|| format!("as the run found: {}", found.detail))
+}
 
 /// Why the run in this directory does not hold, although all its files do. `judged` has the
 /// histories, and `messages` counts those of the record. `None` also if it has only such files.
@@ -42,10 +53,16 @@ pub(super) fn objection(
             Err(why) => return undecided(why.replace("\n  help: ", "; ")),
         },
     };
+    // A check that was made again may have got further, such as with a larger budget.
+    let is_repeated = |name: &str| {
+        let mut checks = histories.iter().flat_map(|(_, judgement)| &judgement.checks);
+        checks.any(|check| check.name.word() == name)
+            || name == CheckName::Invariants.word() && network.wire.is_some()
+    };
     for verdict in [CheckVerdict::Violated, CheckVerdict::Undecided] {
-        let mut all = findings.iter().filter(|it| it.verdict == verdict);
-        if let Some(it) = all.find(|it| NOT_REPEATED.iter().any(|check| check.word() == it.check)) {
-            return Some((verdict, format!("as the run found: {}: {}", it.check, it.detail)));
+        let mut all = findings.iter().filter(|found| found.verdict == verdict);
+        if let Some(found) = all.find(|found| found.check != RUN && !is_repeated(&found.check)) {
+            return Some((verdict, format!("as the run found: {}: {}", found.check, found.detail)));
         }
     }
     // The record of messages has its own gaps.

@@ -21,14 +21,14 @@ pub fn gaps(paths: &[NotFound], span: (f64, f64)) -> Vec<Gap> {
 
 /// Makes the violations undecided that a mistake in the adapter may have caused.
 pub(super) fn doubt(paths: &[NotFound], checked: &mut [Checked]) {
-    for one in checked.iter_mut().filter(|one| one.verdict == CheckVerdict::Violated) {
+    for one in checked.iter_mut().filter(|one| one.verdict() == CheckVerdict::Violated) {
         let explaining = paths.iter().find(|path| match one.check {
             CheckName::Invariants => false,
             check if check.is_about_time() || check == CheckName::Processes => path.explains.nodes,
             _ => path.explains.data,
         });
         if let Some(NotFound { cause, .. }) = explaining {
-            one.verdict = CheckVerdict::Undecided;
+            (one.ledger, one.doubt) = (one.ledger.doubted(), Some(cause.clone()));
             one.detail = format!("{cause}. That may explain this: {}", one.detail);
         }
     }

@@ -4,11 +4,11 @@
 //! miss a short term, so it knows a least and a greatest number of leaders.
 
 use super::Findings;
+use raftq_common::ledger::Outcome;
 use raftq_common::time::Nanos;
 use raftq_core::wire::{self, Groups};
 use raftq_results::facts::ReportedRole;
 use raftq_results::sampler::Reported;
-use raftq_results::verdicts::CheckVerdict;
 use raftq_results::wire_outcome::WireOutcome;
 use raftq_scenario::{CountedFrom, ElectionLimits};
 use std::collections::BTreeMap;
@@ -43,16 +43,16 @@ pub(super) fn check(
     wire: Option<&WireOutcome>,
     named: Option<&str>,
     start: Nanos,
-) -> (CheckVerdict, String) {
+) -> (Outcome, String) {
     let (from, since) = match (limits.from, found.recovery) {
         (CountedFrom::Time(t), _) => ((start + t).0, format!("{:.1} s", t.as_secs_f64())),
         (CountedFrom::Healing, Some(recovery)) => (recovery.healed_ns, "healing".into()),
         (CountedFrom::Healing, None) => {
-            return (CheckVerdict::Undecided, "the run ended before healing".into());
+            return (Outcome::Missing, "the run ended before healing".into());
         }
     };
     if from >= found.final_reads_ns.1 {
-        return (CheckVerdict::Undecided, format!("the run ended before {since}"));
+        return (Outcome::Missing, format!("the run ended before {since}"));
     }
     let is_named = |group: &str| {
         named.is_some_and(|it| Groups::of(it).has(&wire::Group::named(group.as_bytes())))
@@ -60,7 +60,7 @@ pub(super) fn check(
     if let Some((name, wire)) = named.zip(wire)
         && !wire.elections.iter().any(|it| is_named(&it.group))
     {
-        return (CheckVerdict::Undecided, format!("no term of `{name}` was seen; correct `group`"));
+        return (Outcome::Missing, format!("no term of `{name}` was seen; correct `group`"));
     }
     let mut groups = wire.map(|wire| on_wire(wire, &is_named, start)).unwrap_or_default();
     let is_older = |group: &Group| group.changes.iter().any(|change| change.at < from);
@@ -79,11 +79,10 @@ pub(super) fn check(
         let from = if is_new { first.map_or(u64::MAX, |it| it.at + 1) } else { from };
         judge(limits, group, from, &is_stalled)
     });
-    let worst = results.max_by_key(|(verdict, _)| {
-        (*verdict == CheckVerdict::Violated, *verdict == CheckVerdict::Undecided)
-    });
+    let worst = results
+        .max_by_key(|(verdict, _)| (*verdict == Outcome::Violated, *verdict == Outcome::Missing));
     let (verdict, detail) =
-        worst.unwrap_or((CheckVerdict::Undecided, "the nodes changed roles too often".into()));
+        worst.unwrap_or((Outcome::Missing, "the nodes changed roles too often".into()));
     (verdict, format!("since {since}: {detail}"))
 }
 
@@ -124,7 +123,7 @@ fn judge(
     group: &Group,
     from: u64,
     is_stalled: &dyn Fn(u64) -> bool,
-) -> (CheckVerdict, String) {
+) -> (Outcome, String) {
     let (before, after): (Vec<&Change>, Vec<_>) = group.changes.iter().partition(|it| it.at < from);
     let top = |changes: &[&Change]| changes.iter().filter_map(|change| change.term).max();
     let terms = top(&before).map(|first| (first, top(&after).unwrap_or(first).max(first)));
@@ -148,7 +147,7 @@ fn judge(
     for (limit, key, least, most, explained) in all {
         let Some(limit) = limit else { continue };
         if least.saturating_sub(explained) > limit {
-            return (CheckVerdict::Violated, format!("{seen}; {key} is {limit}"));
+            return (Outcome::Violated, format!("{seen}; {key} is {limit}"));
         } else if least > limit {
             doubt = Some(format!("{key} is {limit}, but the host stood still before elections"));
         } else if most.is_none() {
@@ -159,15 +158,15 @@ fn judge(
         }
     }
     match doubt {
-        Some(why) => (CheckVerdict::Undecided, format!("{seen}; {why}")),
-        None => (CheckVerdict::Holds, seen),
+        Some(why) => (Outcome::Missing, format!("{seen}; {why}")),
+        None => (Outcome::Passed, seen),
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use CheckVerdict::{Holds, Undecided, Violated};
+    use Outcome::{Missing, Passed, Violated};
     use ReportedRole::{Leader, Leaderless};
 
     /// The verdict from time 10 on, if the nodes report these roles at times 0, 10, 20 and so on.
@@ -175,7 +174,7 @@ mod tests {
         (at_most, term_growth): (Option<u64>, Option<u64>),
         roles: &[(usize, ReportedRole, Option<u64>)],
         is_stalled: bool,
-    ) -> CheckVerdict {
+    ) -> Outcome {
         let one =
             |(ns, &(node, role, term))| Reported { times: 1, at: Nanos(ns), node, role, term };
         let group = as_reported(&(0..).step_by(10).zip(roles).map(one).collect::<Vec<_>>());
@@ -186,19 +185,19 @@ mod tests {
     #[test]
     fn leaders_and_terms_are_counted_from_the_given_time() {
         let roles = [(0, Leader, Some(2)), (1, Leaderless, Some(5)), (1, Leader, Some(5))];
-        assert_eq!(reported((Some(0), Some(0)), &roles[..1], false), Holds);
+        assert_eq!(reported((Some(0), Some(0)), &roles[..1], false), Passed);
         assert_eq!(reported((Some(0), None), &roles, false), Violated);
         assert_eq!(reported((None, Some(2)), &roles, false), Violated);
-        assert_eq!(reported((Some(3), Some(3)), &roles, false), Holds);
-        assert_eq!(reported((Some(1), None), &roles, false), Undecided, "3 and 4 were not seen");
-        assert_eq!(reported((Some(0), None), &roles, true), Undecided, "the host stood still");
+        assert_eq!(reported((Some(3), Some(3)), &roles, false), Passed);
+        assert_eq!(reported((Some(1), None), &roles, false), Missing, "3 and 4 were not seen");
+        assert_eq!(reported((Some(0), None), &roles, true), Missing, "the host stood still");
     }
 
     #[test]
     fn without_terms_a_limit_can_be_violated_but_not_hold() {
         let roles = [(0, Leader, None), (1, Leader, None)];
         assert_eq!(reported((Some(0), None), &roles, false), Violated);
-        assert_eq!(reported((Some(0), None), &roles[..1], false), Undecided);
-        assert_eq!(reported((None, Some(9)), &roles, false), Undecided);
+        assert_eq!(reported((Some(0), None), &roles[..1], false), Missing);
+        assert_eq!(reported((None, Some(9)), &roles, false), Missing);
     }
 }

@@ -2,9 +2,10 @@
 
 use super::{Judged, Recording, adapter_paths};
 use raftq_common::check::CheckName;
+use raftq_common::ledger::Outcome;
 use raftq_common::time::Nanos;
 use raftq_harness::adapter::{Explains, NotFound};
-use raftq_harness::check::{Check, Evidence, Verdict};
+use raftq_harness::check::{Check, Verdict};
 use raftq_harness::clients::Counts;
 use raftq_harness::system::Promise;
 use raftq_harness::workloads::Durability;
@@ -24,7 +25,7 @@ impl Recording<'_> {
         for load in loads.iter().filter(|load| durability(load) != Durability::NoData) {
             if !load.judgement.checks.iter().any(|check| finds_lost_writes(load, check.name)) {
                 let why = format!("{} has no final reads that have to be up to date", load.history);
-                all.push(Checked::new(CheckName::Durable, (CheckVerdict::NotMade, why)));
+                all.push(Checked::not_made(CheckName::Durable, why));
             }
         }
         all
@@ -60,85 +61,60 @@ impl Recording<'_> {
     }
 
     fn of_load(&self, load: &Judged) -> Vec<Checked> {
-        let is_answered = load.counts.totals()[0] > 0;
         let mut all = Vec::new();
         for check in &load.judgement.checks {
             let name = check.name;
             let is_wanted = self.run.wants(name.asked_as())
                 || (finds_lost_writes(load, name) && self.run.wants(CheckName::Durable));
-            let result = match &check.verdict {
-                Verdict::Violated { evidence } => self.violation(load, name, evidence),
-                _ if !is_wanted => continue,
-                _ if !is_answered => {
-                    let why = format!("no operation was ever answered: {}", why_not(&load.counts));
-                    (CheckVerdict::Undecided, why)
-                }
-                Verdict::Holds if check.operations == 0 => {
-                    (CheckVerdict::NotMade, "there was nothing to judge".into())
-                }
-                Verdict::Holds => {
-                    let Check { operations, objects, .. } = check;
-                    let detail = format!("{operations} operations on {objects} objects");
-                    self.unless_leases_were_short(
-                        load,
-                        name,
-                        (0, self.end),
-                        CheckVerdict::Holds,
-                        detail,
-                    )
-                }
-                Verdict::Undecided { why } => (CheckVerdict::Undecided, why.clone()),
-            };
+            if !is_wanted && check.ledger().violated == 0 {
+                continue;
+            }
+            let checked = self.of_check(load, check);
             if name != CheckName::Durable
                 && finds_lost_writes(load, name)
                 && self.run.scenario.checks.contains(&CheckName::Durable)
+                && checked.verdict() != CheckVerdict::Violated
             {
-                let (verdict, _) = result;
-                let same = (verdict, format!("as `{name}`, which finds lost writes, too"));
-                all.extend(
-                    (verdict != CheckVerdict::Violated)
-                        .then(|| Checked::new(CheckName::Durable, same)),
-                );
+                let detail = format!("as `{name}`, which finds lost writes, too");
+                all.push(Checked::new(CheckName::Durable, checked.ledger, detail));
             }
-            all.push(Checked::new(name, result));
+            all.push(Checked { history: Some(load.history.clone()), ..checked });
         }
         all
     }
 
-    fn violation(
-        &self,
-        load: &Judged,
-        check: CheckName,
-        evidence: &Evidence,
-    ) -> (CheckVerdict, String) {
-        let detail = evidence.text(self.start.0).trim_end().to_owned();
-        let from = evidence.lines.iter().map(|line| line.begin).min().unwrap_or_default();
-        let to = evidence.lines.iter().map(|line| line.end.unwrap_or(self.end)).max();
-        let span = (from, to.unwrap_or(self.end));
-        self.unless_leases_were_short(load, check, span, CheckVerdict::Violated, detail)
-    }
-
-    /// Leases cannot be judged for a time in which raftq made a clock run fast.
-    fn unless_leases_were_short(
-        &self,
-        load: &Judged,
-        check: CheckName,
-        (from, to): (u64, u64),
-        verdict: CheckVerdict,
-        detail: String,
-    ) -> (CheckVerdict, String) {
+    fn of_check(&self, load: &Judged, check: &Check) -> Checked {
+        let Check { name, operations, objects, .. } = *check;
+        let (detail, from, to) = match &check.verdict {
+            Verdict::Violated { evidence } => {
+                let from = evidence.lines.iter().map(|line| line.begin).min().unwrap_or_default();
+                let to = evidence.lines.iter().map(|line| line.end.unwrap_or(self.end)).max();
+                (evidence.text(self.start.0).trim_end().to_owned(), from, to.unwrap_or(self.end))
+            }
+            _ if load.counts.totals()[0] == 0 => {
+                let why = format!("no operation was ever answered: {}", why_not(&load.counts));
+                return Checked::new(name, Outcome::Missing, why);
+            }
+            Verdict::Undecided { why } => return Checked::new(name, check.ledger(), why),
+            Verdict::Holds if operations == 0 => {
+                return Checked::not_made(name, "there was nothing to judge");
+            }
+            Verdict::Holds => {
+                (format!("{operations} operations on {objects} objects"), 0, self.end)
+            }
+        };
+        // Leases cannot be judged for a time in which raftq made a clock run fast.
         let on_rules = |ns| Nanos(ns).saturating_sub(self.start);
         let fast = self.found.fast_clocks.during(on_rules(from), on_rules(to));
         let workload = load.workload.description();
-        match fast.filter(|_| workload.needs_true_clocks && check == workload.check) {
-            Some((rule, node)) => (
-                CheckVerdict::Undecided,
-                format!(
-                    "`{rule}` made the clock of {node} run fast, which ends leases early. {detail}"
-                ),
-            ),
-            None => (verdict, detail),
-        }
+        let Some((rule, node)) =
+            fast.filter(|_| workload.needs_true_clocks && name == workload.check)
+        else {
+            return Checked::new(name, check.ledger(), detail);
+        };
+        let why = format!("`{rule}` made the clock of {node} run fast, which ends leases early");
+        let detail = format!("{why}. {detail}");
+        Checked { doubt: Some(why), ..Checked::new(name, Outcome::Missing, detail) }
     }
 }
 

@@ -13,7 +13,7 @@ impl Recording<'_> {
     pub(super) fn unapplied_limits(&self, checked: &[Checked]) -> Vec<Gap> {
         let (scenario, found) = (&self.run.scenario, self.found);
         let mut all: Obligations = scenario.limits().map(|(key, _)| Declared::Limit(key)).collect();
-        for one in checked.iter().filter(|one| one.verdict != CheckVerdict::NotMade) {
+        for one in checked.iter().filter(|one| one.verdict() != CheckVerdict::NotMade) {
             let recovery = found.recovery.map(|it| Nanos(it.limit_ns));
             let outage = Some(Nanos(found.availability.limit.ns));
             let key = match one.check {

@@ -6,6 +6,7 @@
 //! adapter_paths.rs  the paths of the adapter that were never found
 //! liveness/     available, recovers and progress
 //! limits.rs     whether each limit of the scenario was applied
+//! situations.rs whether what the scenario requires has happened
 //! elections.rs  limits on elections and terms
 //! ```
 
@@ -15,6 +16,7 @@ mod elections;
 mod histories;
 mod limits;
 mod liveness;
+mod situations;
 
 use super::fast_clocks::FastClocks;
 use super::rejoins::Rejoined;
@@ -22,6 +24,7 @@ use crate::Experiment;
 use crate::partitions::Partition;
 use liveness::doubts::Recorded;
 use raftq_common::check::CheckName;
+use raftq_common::ledger::{self, Ledger, Source};
 use raftq_common::time::Nanos;
 use raftq_harness::adapter::{LeaderSource, Program};
 use raftq_harness::check::Judgement;
@@ -32,7 +35,7 @@ use raftq_harness::workloads::Workload;
 use raftq_nemesis::Happened;
 use raftq_results::gap::{Gap, Missing};
 use raftq_results::outcome::Outcome;
-use raftq_results::run_record::{Checked, RunRecord};
+use raftq_results::run_record::{Checked, NOTHING_JUDGED, RunRecord};
 use raftq_results::sampler::Reported;
 use raftq_results::stored_run::StoredRun;
 use raftq_results::timeline::Timeline;
@@ -70,6 +73,14 @@ pub struct Expected {
     pub came: bool,
     /// Whether a change of members had failed, so that the step may have left no majority.
     pub are_members_unknown: bool,
+}
+
+impl Expected {
+    /// Its wait on the run's clock, if the rules began at `start`.
+    fn window(&self, start: Nanos) -> (u64, u64) {
+        let to = start + self.to;
+        (to.saturating_sub(self.took).0, to.0)
+    }
 }
 
 /// All findings, from which the verdict is derived. Times are on the run's clock.
@@ -196,11 +207,7 @@ fn also_checked(found: &Findings, network: &Outcome) -> Vec<CheckName> {
     let has_terms = network.wire.is_none() && reported.any(|it| it.term.is_some());
     let all = [
         (CheckName::Processes, true),
-        (
-            CheckName::Rejoins,
-            found.rejoined.as_ref().is_some_and(crate::rejoins::Rejoined::has_all),
-        ),
-        (CheckName::Data, found.is_gone.is_some()),
+        (CheckName::Data, found.is_gone == Some(false)),
         (CheckName::Invariants, has_terms),
     ];
     all.into_iter().filter_map(|(check, is_made)| is_made.then_some(check)).collect()
@@ -220,7 +227,7 @@ impl Recording<'_> {
         let Self { run, found, .. } = self;
         let mut checked = Vec::new();
         let gone = "all data is gone: no node has even the first write of the run";
-        let gone = Checked::new(CheckName::Data, (CheckVerdict::Violated, gone));
+        let gone = Checked::new(CheckName::Data, ledger::Outcome::Violated, gone);
         checked.extend((found.is_gone == Some(true)).then_some(gone));
         checked.extend(self.histories());
         checked.extend(found.replicas.clone());
@@ -228,35 +235,43 @@ impl Recording<'_> {
         checked.extend(network.failovers.checked());
         checked.extend(found.died.iter().filter(|death| death.excuse.is_none()).map(|death| {
             let detail = format!("{} exited by itself: {}", death.name, death.how);
-            Checked::new(CheckName::Processes, (CheckVerdict::Violated, detail))
+            let exit = Checked::new(CheckName::Processes, ledger::Outcome::Violated, detail);
+            Checked { node: Some(death.name.clone()), ..exit }
         }));
-        let is_named = |check| run.scenario.checks.contains(&check);
-        let unread = (CheckVerdict::NotMade, "the adapter has no `protocol`");
-        // A violation counts, even if this check was not requested.
-        checked.extend(if let Some(wire) = &network.wire {
-            // A user's cluster may have TLS between its nodes, which no list of members shows.
-            let is_encrypted = run.running.is_some() && wire.is_under_tls();
-            let encrypted = (CheckVerdict::NotMade, "the nodes use TLS between each other");
-            let checked = || Checked::new(CheckName::Invariants, encrypted);
-            (run.wants(CheckName::Invariants) || wire.is_violated())
-                .then(|| if is_encrypted { checked() } else { wire.checked() })
-        } else {
-            let name = |node| run.scenario.node_name(node);
-            let reported = found.reported.as_deref().filter(|_| found.several_leaders.is_none());
-            let violated = reported.and_then(|it| claims::two_leaders(it, name));
-            let violated = violated
-                .map(|why| Checked::new(CheckName::Invariants, (CheckVerdict::Violated, why)));
-            let unread = || Checked::new(CheckName::Invariants, unread);
-            violated.or_else(|| is_named(CheckName::Invariants).then(unread))
-        });
+        checked.extend(self.invariants(network));
         let mut gaps = [network.gaps.clone(), self.gaps(network)].concat();
         self.doubt_confirmations(&gaps, &mut checked);
+        gaps.extend(self.missed_situations(network));
         gaps.extend(self.unapplied_limits(&checked));
         gaps.extend(self.gaps_of_clients(&mut checked));
-        if checked.iter().all(|one| one.verdict == CheckVerdict::NotMade) {
-            gaps.push(self.gap(Missing::Checks, "nothing was judged", (0, self.end)));
+        if checked.iter().all(|one| one.verdict() == CheckVerdict::NotMade) {
+            gaps.push(self.gap(Missing::Checks, NOTHING_JUDGED, (0, self.end)));
         }
         RunRecord { named: run.scenario.checks.clone(), checked, gaps }
+    }
+
+    /// A violation counts, even if this check was not requested.
+    fn invariants(&self, network: &Outcome) -> Option<Checked> {
+        let Self { run, found, .. } = self;
+        let check = CheckName::Invariants;
+        if let Some(wire) = &network.wire {
+            // A user's cluster may have TLS between its nodes, which no list of members shows.
+            let checked = if run.running.is_some() && wire.is_under_tls() {
+                Checked::not_made(check, "the nodes use TLS between each other")
+            } else {
+                wire.checked().with_sources([Source::Messages])
+            };
+            return (run.wants(check) || wire.is_violated()).then_some(checked);
+        }
+        let name = |node| run.scenario.node_name(node);
+        let reported = found.reported.as_deref().filter(|_| found.several_leaders.is_none());
+        if let Some(why) = reported.and_then(|roles| claims::two_leaders(roles, name)) {
+            return Some(
+                Checked::new(check, ledger::Outcome::Violated, why).with_sources([Source::Status]),
+            );
+        }
+        let is_named = run.scenario.checks.contains(&check);
+        is_named.then(|| Checked::not_made(check, "the adapter has no `protocol`"))
     }
 
     /// Without `write` and `status`, only messages show that the cluster works. So if some were not
@@ -267,31 +282,25 @@ impl Recording<'_> {
             !adapter.has_write() && adapter.leader_source() == Some(LeaderSource::Wire);
         if needs_wire && gaps.iter().any(|gap| gap.missing == Missing::Messages) {
             let is_late = |it: &&mut Checked| {
-                it.verdict == CheckVerdict::Violated && it.check.is_about_time()
+                it.verdict() == CheckVerdict::Violated && it.check.is_about_time()
             };
             for one in checked.iter_mut().filter(is_late) {
-                one.verdict = CheckVerdict::Undecided;
-                one.detail += ", but not all messages were read";
+                one.cast_doubt("not all messages were read");
             }
         }
     }
 
     /// Makes a violation undecided if the run shows another cause for a time without writes.
-    fn doubted(
-        &self,
-        (verdict, detail): (CheckVerdict, String),
-        window: Option<(u64, u64)>,
-    ) -> (CheckVerdict, String) {
+    fn doubted(&self, mut checked: Checked, window: Option<(u64, u64)>) -> Checked {
         let Self { run, found, start, .. } = self;
-        let doubt = window.filter(|_| verdict == CheckVerdict::Violated).and_then(|window| {
+        if let Some(window) = window.filter(|_| checked.verdict() == CheckVerdict::Violated) {
             let recorded = Recorded::read(StoredRun::at(&run.directory), &run.scenario, start.0);
             let host = found.host.within(window.0, window.1);
-            recorded.doubt(window, &found.availability.samples, &host)
-        });
-        match doubt {
-            Some(why) => (CheckVerdict::Undecided, format!("{detail}, but {why}")),
-            None => (verdict, detail),
+            if let Some(why) = recorded.doubt(window, &found.availability.samples, &host) {
+                checked.cast_doubt(&why);
+            }
         }
+        checked
     }
 
     /// The checks of how soon the cluster did something.
@@ -299,29 +308,43 @@ impl Recording<'_> {
         let Self { run, found, start, .. } = self;
         let (scenario, mut all) = (&run.scenario, Vec::new());
         if run.wants(CheckName::Recovers) {
-            let recovers =
-                self.doubted(liveness::recovers(found), liveness::recovery_window(found));
-            all.push(Checked::new(CheckName::Recovers, recovers));
+            let (outcome, detail) = liveness::recovers(found);
+            let recovers = Checked::new(CheckName::Recovers, outcome, detail);
+            all.push(self.doubted(recovers, liveness::recovery_window(found)));
         }
-        all.extend(found.rejoined.as_ref().map(|it| it.checked(found.replicas.as_ref())));
+        all.extend(found.rejoined.as_ref().map(|nodes| nodes.checked(found.replicas.as_ref())));
         if run.wants(CheckName::Available) {
-            let available = liveness::available(&found.availability, &found.host, found.faults_ns);
-            all.push(Checked::new(CheckName::Available, available));
+            let (outcome, detail) =
+                liveness::available(&found.availability, &found.host, found.faults_ns);
+            all.push(Checked::new(CheckName::Available, outcome, detail));
         }
         if let Some(within) = scenario.progress_within {
-            let progress = liveness::progress(found, within.0, found.faults_ns.1);
-            all.push(Checked::new(CheckName::Progress, progress));
+            let (outcome, detail) = liveness::progress(found, within.0, found.faults_ns.1);
+            all.push(Checked::new(CheckName::Progress, outcome, detail));
         }
-        if let Some(expected) = liveness::expected(found, *start) {
-            let expected = self.doubted(expected, liveness::expected_window(found, *start));
-            all.push(Checked::new(CheckName::Progress, expected));
-        }
+        all.extend(self.expected_commits());
         if let Some(limits) = scenario.elections {
             let (wire, group) = (network.wire.as_ref(), scenario.group.as_deref());
-            let elections = elections::check(limits, found, wire, group, *start);
-            all.push(Checked::new(CheckName::Elections, elections));
+            let (outcome, detail) = elections::check(limits, found, wire, group, *start);
+            all.push(Checked::new(CheckName::Elections, outcome, detail));
         }
         all
+    }
+
+    /// Judges each commit that a step has expected, and describes the worst.
+    fn expected_commits(&self) -> Option<Checked> {
+        let mut ledger = Ledger::default();
+        let all = self.found.expected.iter().map(|commit| {
+            let (outcome, detail) = liveness::expected(self.found, commit, self.start);
+            let checked = Checked::new(CheckName::Progress, outcome, detail);
+            let checked = self.doubted(checked, Some(commit.window(self.start)));
+            ledger += checked.ledger;
+            (checked, commit)
+        });
+        let (worst, _) = all.max_by_key(|(checked, commit)| {
+            (checked.ledger.violated, checked.ledger.unjudged(), !commit.came, commit.took)
+        })?;
+        Some(Checked { ledger, ..worst })
     }
 
     /// The gaps of the experiment, in addition to those of the network.

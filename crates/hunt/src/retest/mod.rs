@@ -152,7 +152,10 @@ fn finding(
         Verdict::NotReached if tally.others.is_empty() => CheckVerdict::Undecided,
         _ => CheckVerdict::Violated,
     };
-    Ok(Finding { check: path, verdict, detail: lines.join("\n") })
+    Ok(Finding {
+        verdict,
+        ..Finding::new(path, raftq_common::ledger::Ledger::default(), lines.join("\n"))
+    })
 }
 
 /// A violation that is not that of the find, and its first run.

@@ -165,9 +165,8 @@ impl Measured {
 /// Why a run's measures cannot be used, if so: the planned faults did not all take place. Such a
 /// run would make its group look better.
 fn says_nothing(summary: &Summary) -> Option<&'static str> {
-    let cut_short = summary.findings.iter().any(|finding| finding.detail == CUT_SHORT);
     match summary.verdict {
-        _ if cut_short => Some(CUT_SHORT),
+        _ if summary.was_interrupted() => Some(CUT_SHORT),
         RunVerdict::NeverMatched => Some("a rule never matched, so its fault never happened"),
         RunVerdict::Failed => Some("the host did not do its part"),
         RunVerdict::Holds | RunVerdict::Violated | RunVerdict::Undecided => None,

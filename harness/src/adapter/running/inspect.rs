@@ -46,6 +46,12 @@ impl Adapter {
         self.configuration().is_some()
     }
 
+    /// Whether every node has to give that list. Only a leader need answer `running.configuration`.
+    #[must_use]
+    pub fn each_node_lists_members(&self) -> bool {
+        self.inner.file.members.is_some() && self.inner.file.running.configuration.is_none()
+    }
+
     fn configuration(&self) -> Option<ConfigurationFields> {
         let file = &self.inner.file;
         file.running.configuration.clone().or_else(|| file.members.clone().map(Into::into))
@@ -61,6 +67,16 @@ impl From<MembersFields> for ConfigurationFields {
 impl Inspector {
     /// The members that the node lists. At least one of them votes.
     pub fn members(&mut self, limit: Duration) -> Result<Vec<ListedMember>, String> {
+        let all = self.member_list(limit)?;
+        if all.iter().any(|member| member.votes) {
+            Ok(all)
+        } else {
+            Err("it lists no voter".into())
+        }
+    }
+
+    /// The node's list of members, even if it is empty.
+    pub fn member_list(&mut self, limit: Duration) -> Result<Vec<ListedMember>, String> {
         let fields = self.0.adapter.configuration().ok_or("the adapter has no `members`")?;
         let (fields, response) = match self.ask(&fields.ask, limit) {
             Ok(response) => (fields, response),
@@ -71,9 +87,7 @@ impl Inspector {
             return Err(format!("it lists more than {LISTED_MAX} members"));
         }
         let read = |member| self.member(&fields, &context! { member, ..response.clone() });
-        let all: Vec<_> =
-            list.try_iter().into_iter().flatten().map(read).collect::<Result<_, _>>()?;
-        if all.iter().any(|it| it.votes) { Ok(all) } else { Err("it lists no voter".into()) }
+        list.try_iter().into_iter().flatten().map(read).collect()
     }
 
     /// The bytes that the node can still store. `None` if the adapter cannot read them.

@@ -60,6 +60,7 @@ fn run(plan: Plan, sessions: &Sessions, over: impl Fn(&Load) -> bool) -> Ran {
     let header = Header {
         isolation: None,
         raftq_history: VERSION,
+        doubts: [].into(),
         workload: plan.workload.name(),
         promises: BTreeMap::new(),
         seed: plan.seed,

@@ -107,6 +107,7 @@ pub(super) fn calls(pairs: Pairs) -> Read {
     };
     let header = Header {
         raftq_history: VERSION,
+        doubts: [].into(),
         workload,
         promises: BTreeMap::new(),
         isolation: None,

@@ -16,6 +16,12 @@ const BASELINE_GAP: u64 = 3_000_000_000;
 /// A leader that commits so many entries makes progress. It writes one or two by itself.
 const COMMITS_MIN: u64 = 5;
 
+/// If no write was faster than this, in ns, raftq may send more than the server can handle.
+const SLOW_WRITE: u64 = 60_000_000;
+
+/// A write that failed after this long, in ns, was given up. The server may still work on it.
+const TIMED_OUT: u64 = 900_000_000;
+
 const NO_BASELINE: &str =
     "none had succeeded before either, and the CPUs were full; use an idle host, or more `warm_up`";
 
@@ -72,6 +78,7 @@ impl Recorded {
     ) -> Option<String> {
         self.failed_baseline(window.0, samples)
             .or_else(|| self.progress(window))
+            .or_else(|| self.backlog(window, samples))
             .or_else(|| self.starting(window, host))
             .or_else(|| {
                 let has_worked = samples.iter().any(|it| it.ok && it.known < window.0);
@@ -93,8 +100,37 @@ impl Recorded {
         })
     }
 
-    /// Only the second half counts: in the first, a leader may commit what had been waiting.
-    fn progress(&self, (from, to): (u64, u64)) -> Option<String> {
+    fn progress(&self, window: (u64, u64)) -> Option<String> {
+        let (first, last) = self.committed(window, COMMITS_MIN)?;
+        Some(format!(
+            "the leader raised its commit index from {first} to {last} meanwhile; lower the `rate` \
+             of the load"
+        ))
+    }
+
+    /// Whether the writes that raftq has given up could keep a slow server busy all that time.
+    fn backlog(&self, window: (u64, u64), samples: &[Sample]) -> Option<String> {
+        let (from, to) = window;
+        let took = |write: &Sample| write.known.saturating_sub(write.sent);
+        let successes = || samples.iter().filter(|write| write.ok && write.known < from);
+        let fastest = successes().map(took).min().filter(|took| *took >= SLOW_WRITE)?;
+        let since = successes().map(|write| write.sent).max()?;
+        let failures =
+            samples.iter().filter(|write| !write.ok && (since..to).contains(&write.sent));
+        let given_up = failures.filter(|write| took(write) >= TIMED_OUT).count() as u64;
+        let may_commit = self.commits.is_empty() || self.committed(window, 1).is_some();
+        (may_commit && given_up.saturating_mul(fastest) >= to - from).then(|| {
+            format!(
+                "a write takes {:.2} s, so the nodes may still have worked on {given_up} of \
+                 raftq's own that had timed out; with a `protocol`, raftq sees whether they commit",
+                super::seconds(fastest)
+            )
+        })
+    }
+
+    /// The commit indexes of a leader that has committed at least so many entries. Only the second
+    /// half of the time counts: in the first, it may commit what had been waiting.
+    fn committed(&self, (from, to): (u64, u64), entries: u64) -> Option<(u64, u64)> {
         let (mut highest, mut terms) = (0, BTreeMap::<u64, (u64, u64)>::new());
         for commit in self.commits.iter().filter(|it| it.at <= to) {
             // A follower that is behind gets a lower index.
@@ -103,11 +139,7 @@ impl Recorded {
                 terms.entry(commit.term).or_insert((highest, highest)).1 = highest;
             }
         }
-        let (first, last) = terms.into_values().find(|it| it.1 - it.0 >= COMMITS_MIN)?;
-        Some(format!(
-            "the leader raised its commit index from {first} to {last} meanwhile; lower the `rate` \
-             of the load"
-        ))
+        terms.into_values().find(|(first, last)| last - first >= entries)
     }
 
     /// A node that never comes up is to blame, unless the CPUs were full.

@@ -7,13 +7,13 @@
 
 pub(super) mod doubts;
 
-use super::{Findings, Recovery};
+use super::{Expected, Findings, Recovery};
 use crate::partitions::Partition;
 use crate::starved_host::weigh;
+use raftq_common::ledger::Outcome;
 use raftq_common::time::Nanos;
 use raftq_harness::clients::{Availability, Limit, LimitFrom, Sample, Window};
 use raftq_harness::starvation::LoadHistory;
-use raftq_results::verdicts::CheckVerdict;
 
 /// How many of raftq's own delays an election and a write may take, one after the other.
 const DELAYS: u64 = 20;
@@ -28,19 +28,17 @@ const STARVED_SHARE: u64 = 6;
 const PAUSED: &str = "no write is sent while the load is paused; end `load: pause` earlier";
 
 /// Whether a write succeeded soon after everything was healed, and writes went on succeeding.
-pub(super) fn recovers(found: &Findings) -> (CheckVerdict, String) {
+pub(super) fn recovers(found: &Findings) -> (Outcome, String) {
     match found.recovery {
-        None => (CheckVerdict::Undecided, "the run ended before".to_owned()),
-        Some(_) if found.availability.succeeded == 0 => (
-            CheckVerdict::Undecided,
-            "no write ever succeeded, not before faults either".to_owned(),
-        ),
-        Some(Recovery { after_ns: None, .. }) if found.is_dead => (
-            CheckVerdict::Violated,
-            "no write succeeded after healing: all nodes have exited".into(),
-        ),
+        None => (Outcome::Missing, "the run ended before".to_owned()),
+        Some(_) if found.availability.succeeded == 0 => {
+            (Outcome::Missing, "no write ever succeeded, not before faults either".to_owned())
+        }
+        Some(Recovery { after_ns: None, .. }) if found.is_dead => {
+            (Outcome::Violated, "no write succeeded after healing: all nodes have exited".into())
+        }
         Some(Recovery { unsteady_ns: Some(_), .. }) if found.is_dead => (
-            CheckVerdict::Violated,
+            Outcome::Violated,
             "writes did not go on succeeding after healing: all nodes have exited".into(),
         ),
         Some(recovery) => recovered(recovery, &found.availability.samples, &found.host),
@@ -54,13 +52,7 @@ pub(super) fn recovery_window(found: &Findings) -> Option<(u64, u64)> {
     Some(recovery.unsteady_ns.unwrap_or((from, from.saturating_add(recovery.limit_ns))))
 }
 
-/// The same for an expected commit that did not come.
-pub(super) fn expected_window(found: &Findings, start: Nanos) -> Option<(u64, u64)> {
-    let missing = found.expected.iter().filter(|it| !it.came).max_by_key(|it| it.took)?;
-    Some(((start + missing.to).saturating_sub(missing.took).0, (start + missing.to).0))
-}
-
-fn recovered(recovery: Recovery, samples: &[Sample], host: &LoadHistory) -> (CheckVerdict, String) {
+fn recovered(recovery: Recovery, samples: &[Sample], host: &LoadHistory) -> (Outcome, String) {
     let Recovery { healed_ns, paused_ns, after_ns, limit_ns, waited_ns, unsteady_ns } = recovery;
     let took = after_ns.or(waited_ns).unwrap_or(limit_ns);
     let sentence = match after_ns {
@@ -86,10 +78,10 @@ fn recovered(recovery: Recovery, samples: &[Sample], host: &LoadHistory) -> (Che
             // The wait may have been longer than the limit, which is for the first write.
             weigh(sentence, waited, limit_ns.max(waited / 2), &host.within(from, to))
         }
-        (Some(after), None) if after <= limit_ns => (CheckVerdict::Holds, sentence),
+        (Some(after), None) if after <= limit_ns => (Outcome::Passed, sentence),
         _ if untried > 0 && took <= limit_ns + untried => {
             let why = format!("but no write was sent in the first {:.3} s", seconds(untried));
-            (CheckVerdict::Undecided, format!("{allowed}, {why}; write a longer `recovers_within`"))
+            (Outcome::Missing, format!("{allowed}, {why}; write a longer `recovers_within`"))
         }
         _ => weigh(allowed, took, limit_ns, &starved),
     }
@@ -101,7 +93,7 @@ pub(super) fn available(
     seen: &Availability,
     host: &LoadHistory,
     faults: (u64, u64),
-) -> (CheckVerdict, String) {
+) -> (Outcome, String) {
     let (from, to) = faults;
     let during = |window: &&Window| window.to > from && window.from < to;
     let too_long = |window: &&Window| window.to - window.from > seen.limit.ns;
@@ -109,26 +101,26 @@ pub(super) fn available(
     // An outage that the host cannot explain counts before a longer one that it can.
     let worst = late
         .map(|window| outage(window, &seen.limit, host))
-        .max_by_key(|(verdict, took, _)| (*verdict == CheckVerdict::Violated, *took));
+        .max_by_key(|(verdict, took, _)| (*verdict == Outcome::Violated, *took));
     let asked = seen.samples.iter().any(|sample| (from..=to).contains(&sample.sent));
     match worst {
         _ if seen.tried > 0 && seen.succeeded == 0 => (
-            CheckVerdict::Undecided,
+            Outcome::Missing,
             "no write ever succeeded, not before faults either".to_owned(),
         ),
         Some(_) if seen.limit.is_unknown() => (
-            CheckVerdict::Undecided,
+            Outcome::Missing,
             "no write succeeded in the warm-up, so the speed of the undisturbed system is unknown; \
              make `warm_up` longer, or set `available_within`"
                 .to_owned(),
         ),
         Some((verdict, _, detail)) => (verdict, detail),
-None if seen.pauses.within(from, to) > 0 => (CheckVerdict::Undecided, PAUSED.to_owned()),
+        None if seen.pauses.within(from, to) > 0 => (Outcome::Missing, PAUSED.to_owned()),
         None if !asked => {
-            (CheckVerdict::Undecided, "no write was tried in the fault phase".to_owned())
+            (Outcome::Missing, "no write was tried in the fault phase".to_owned())
         }
         None => (
-            CheckVerdict::Holds,
+            Outcome::Passed,
             format!(
                 "{} of {} test writes, never more than {:.2} s without one",
                 seen.succeeded,
@@ -139,38 +131,36 @@ None if seen.pauses.within(from, to) > 0 => (CheckVerdict::Undecided, PAUSED.to_
     }
 }
 
-/// Whether each commit came that a step has expected. The rules' clock began at `start`.
-pub(super) fn expected(found: &Findings, start: Nanos) -> Option<(CheckVerdict, String)> {
-    let slowest = found.expected.iter().max_by_key(|it| (!it.came, it.took))?;
-    let (took, to) = (slowest.took.0, (start + slowest.to).0);
-    if slowest.came {
+/// Whether a commit came that a step has expected. The rules' clock began at `start`.
+pub(super) fn expected(found: &Findings, commit: &Expected, start: Nanos) -> (Outcome, String) {
+    let (took, (from, to)) = (commit.took.0, commit.window(start));
+    if commit.came {
         let (count, longest) = (found.expected.len(), seconds(took));
         let detail = format!("{count} expected commits came, the slowest after {longest:.2} s");
-        return Some((CheckVerdict::Holds, detail));
+        return (Outcome::Passed, detail);
     }
-    let sentence = format!("no write succeeded for {:.2} s in `{}`", seconds(took), slowest.step);
+    let sentence = format!("no write succeeded for {:.2} s in `{}`", seconds(took), commit.step);
     if found.availability.succeeded == 0 {
-        return Some((CheckVerdict::Undecided, format!("{sentence}, nor at any other time")));
+        return (Outcome::Missing, format!("{sentence}, nor at any other time"));
     }
-    if slowest.are_members_unknown {
+    if commit.are_members_unknown {
         let why = "but a change of members had failed, so the step may have left no majority";
-        return Some((CheckVerdict::Undecided, format!("{sentence}, {why}")));
+        return (Outcome::Missing, format!("{sentence}, {why}"));
     }
-    let from = to.saturating_sub(took);
     // A step may end a pause, which then reaches a little into it.
     if found.availability.pauses.within(from, to) > took / STARVED_SHARE {
-        return Some((CheckVerdict::Undecided, format!("{sentence}, but {PAUSED}")));
+        return (Outcome::Missing, format!("{sentence}, but {PAUSED}"));
     }
-    if found.availability.samples.iter().any(|it| it.ok && it.sent >= from && it.known <= to) {
-        let detail = format!("only writes of clients succeeded in `{}`", slowest.step);
-        return Some((CheckVerdict::Holds, detail));
+    let is_within = |write: &Sample| write.ok && write.sent >= from && write.known <= to;
+    if found.availability.samples.iter().any(is_within) {
+        return (Outcome::Passed, format!("only writes of clients succeeded in `{}`", commit.step));
     }
-    Some(weigh(sentence, took, took - took / STARVED_SHARE, &found.host.within(from, to)))
+    weigh(sentence, took, took - took / STARVED_SHARE, &found.host.within(from, to))
 }
 
 /// Whether, in each partition, one of the nodes that reach a majority took a write at least every
 /// `within` ns. Not each of them has to: one may be cut off from a leader that has its majority.
-pub(super) fn progress(found: &Findings, within: u64, end: u64) -> (CheckVerdict, String) {
+pub(super) fn progress(found: &Findings, within: u64, end: u64) -> (Outcome, String) {
     let samples = &found.availability.samples;
     let judge = |Partition { from, to, able, delay }: &Partition| {
         let (from, to) = (*from, end.min(*to));
@@ -179,7 +169,7 @@ pub(super) fn progress(found: &Findings, within: u64, end: u64) -> (CheckVerdict
         }
         let Some(able) = able else {
             let why = "the links of a rule that follows events, or was loaded later, are not known";
-            return Some((CheckVerdict::Undecided, 0, why.to_owned()));
+            return Some((Outcome::Missing, 0, why.to_owned()));
         };
         let during = samples[samples.partition_point(|it| it.sent < from)..]
             .iter()
@@ -197,12 +187,12 @@ pub(super) fn progress(found: &Findings, within: u64, end: u64) -> (CheckVerdict
                 seconds(within)
             );
             if took <= within {
-                return (CheckVerdict::Holds, took, sentence);
+                return (Outcome::Passed, took, sentence);
             }
             let allowed = within.saturating_add(delay.0.saturating_mul(DELAYS));
             if *delay > DELAY_MAX || took <= allowed {
                 let why = "but raftq itself slowed down links or nodes that were not cut off";
-                return (CheckVerdict::Undecided, took, format!("{sentence}, {why}"));
+                return (Outcome::Missing, took, format!("{sentence}, {why}"));
             }
             let (verdict, detail) =
                 weigh(sentence, took, allowed, &found.host.within(pair[0], pair[1]));
@@ -212,11 +202,11 @@ pub(super) fn progress(found: &Findings, within: u64, end: u64) -> (CheckVerdict
     };
     match found.partitions.iter().filter_map(judge).max_by_key(severity) {
         _ if found.availability.succeeded == 0 => {
-            (CheckVerdict::Undecided, "no write ever succeeded".into())
+            (Outcome::Missing, "no write ever succeeded".into())
         }
         Some((verdict, _, detail)) => (verdict, detail),
         None => (
-            CheckVerdict::Undecided,
+            Outcome::Missing,
             format!(
                 "no partition or outage that left a majority lasted longer than {:.1} s",
                 seconds(within)
@@ -225,19 +215,19 @@ pub(super) fn progress(found: &Findings, within: u64, end: u64) -> (CheckVerdict
     }
 }
 
-fn severity((verdict, took, _): &(CheckVerdict, u64, String)) -> (bool, bool, u64) {
-    (*verdict == CheckVerdict::Violated, *verdict == CheckVerdict::Undecided, *took)
+fn severity((verdict, took, _): &(Outcome, u64, String)) -> (bool, bool, u64) {
+    (*verdict == Outcome::Violated, *verdict == Outcome::Missing, *took)
 }
 
 /// The verdict on a time without a write, its length in ns, and a description.
-fn outage(window: &Window, limit: &Limit, host: &LoadHistory) -> (CheckVerdict, u64, String) {
+fn outage(window: &Window, limit: &Limit, host: &LoadHistory) -> (Outcome, u64, String) {
     let took = window.to - window.from;
     let went_on = if window.ended { "" } else { ", and none after that" };
     let sentence =
         format!("no node took a write for {:.2} s{went_on}; {}", seconds(took), allowed(limit));
     if limit.may_allow(took) {
         let why = "but the host was starved while that was measured; set `available_within`";
-        return (CheckVerdict::Undecided, took, format!("{sentence}, {why}"));
+        return (Outcome::Missing, took, format!("{sentence}, {why}"));
     }
     let (verdict, detail) = weigh(sentence, took, limit.ns, &host.within(window.from, window.to));
     (verdict, took, detail)

@@ -47,55 +47,50 @@ fn recovery(after_ns: Option<u64>, waited_ns: Option<u64>) -> Option<Recovery> {
 #[test]
 fn recovery_in_time_holds_and_a_late_one_is_a_violation_however_long_the_run_went_on() {
     let verdict = |recovery| recovers(&found(recovery, idle())).0;
-    assert_eq!(verdict(recovery(Some(5 * S), None)), CheckVerdict::Holds);
-    assert_eq!(verdict(recovery(Some(6 * S), None)), CheckVerdict::Violated);
-    assert_eq!(verdict(recovery(None, None)), CheckVerdict::Violated);
-    assert_eq!(verdict(recovery(None, Some(5 * S))), CheckVerdict::Violated);
-    assert_eq!(verdict(None), CheckVerdict::Undecided);
+    assert_eq!(verdict(recovery(Some(5 * S), None)), Outcome::Passed);
+    assert_eq!(verdict(recovery(Some(6 * S), None)), Outcome::Violated);
+    assert_eq!(verdict(recovery(None, None)), Outcome::Violated);
+    assert_eq!(verdict(recovery(None, Some(5 * S))), Outcome::Violated);
+    assert_eq!(verdict(None), Outcome::Missing);
     let nothing = Findings { recovery: recovery(None, None), ..Findings::default() };
-    assert_eq!(recovers(&nothing).0, CheckVerdict::Undecided);
+    assert_eq!(recovers(&nothing).0, Outcome::Missing);
 }
 
 #[test]
 fn a_missing_commit_is_a_violation_unless_the_host_or_the_load_explains_it() {
     let verdict = |found| {
         let (to, took) = (Nanos(9 * S), Nanos(8 * S));
-        let missing = vec![super::super::Expected {
-            step: "cut".into(),
-            to,
-            took,
-            came: false,
-            are_members_unknown: false,
-        }];
-        expected(&Findings { expected: missing, ..found }, Nanos::ZERO).map(|it| it.0)
+        let missing =
+            Expected { step: "cut".into(), to, took, came: false, are_members_unknown: false };
+        expected(&found, &missing, Nanos::ZERO).0
     };
-    assert_eq!(verdict(found(None, idle())), Some(CheckVerdict::Violated));
-    assert_eq!(verdict(found(None, busy(100, 2, 3))), Some(CheckVerdict::Violated), "1 s of 8");
-    assert_eq!(verdict(found(None, busy(100, 2, 4))), Some(CheckVerdict::Undecided), "2 s of 8");
-    for (end, expected) in [(9 * S, CheckVerdict::Undecided), (S + 1000, CheckVerdict::Violated)] {
+    assert_eq!(verdict(found(None, idle())), Outcome::Violated);
+    assert_eq!(verdict(found(None, busy(100, 2, 3))), Outcome::Violated, "1 s of 8");
+    assert_eq!(verdict(found(None, busy(100, 2, 4))), Outcome::Missing, "2 s of 8");
+    for (end, expected) in [(9 * S, Outcome::Missing), (S + 1000, Outcome::Violated)] {
         let mut paused = found(None, idle());
         paused.availability.pauses = Pauses(vec![(0, end)]);
-        assert_eq!(verdict(paused), Some(expected));
+        assert_eq!(verdict(paused), expected);
     }
-    assert_eq!(verdict(Findings::default()), Some(CheckVerdict::Undecided));
+    assert_eq!(verdict(Findings::default()), Outcome::Missing);
 }
 
 #[test]
 fn a_starved_host_does_not_excuse_nodes_that_have_all_exited() {
     let dead = Findings { is_dead: true, ..found(recovery(None, Some(S)), busy(100, 0, 8)) };
     let (verdict, detail) = recovers(&dead);
-    assert!(verdict == CheckVerdict::Violated && detail.ends_with("have exited"), "{detail}");
+    assert!(verdict == Outcome::Violated && detail.ends_with("have exited"), "{detail}");
 }
 
 #[test]
 fn a_late_recovery_on_a_starved_host_is_undecided_and_one_on_a_busy_host_is_not() {
     let late = || recovery(Some(8 * S), None);
     let starved = recovers(&found(late(), busy(100, 0, 8)));
-    assert_eq!(starved.0, CheckVerdict::Undecided, "{}", starved.1);
+    assert_eq!(starved.0, Outcome::Missing, "{}", starved.1);
     assert!(starved.1.contains("threads woke up to 100 ms late"), "{}", starved.1);
-    assert_eq!(recovers(&found(late(), busy(100, 0, 2))).0, CheckVerdict::Violated, "3 s late");
+    assert_eq!(recovers(&found(late(), busy(100, 0, 2))).0, Outcome::Violated, "3 s late");
     let never = recovers(&found(recovery(None, Some(10 * S)), busy(1, 0, 10)));
-    assert_eq!(never.0, CheckVerdict::Violated, "{}", never.1);
+    assert_eq!(never.0, Outcome::Violated, "{}", never.1);
 }
 
 fn seen(unavailable: Vec<Window>) -> Availability {
@@ -118,18 +113,18 @@ fn window(from: u64, to: u64) -> Window {
 #[test]
 fn a_time_without_writes_that_reaches_over_healing_counts_and_one_behind_it_does_not() {
     let verdict = |from, to| available(&seen(vec![window(from, to)]), &idle(), (2 * S, 5 * S)).0;
-    assert_eq!(verdict(3, 4), CheckVerdict::Violated);
-    assert_eq!(verdict(4, 8), CheckVerdict::Violated);
-    assert_eq!(verdict(1, 3), CheckVerdict::Violated);
-    assert_eq!(verdict(6, 8), CheckVerdict::Holds);
-    assert_eq!(verdict(0, 1), CheckVerdict::Holds);
-    assert_eq!(available(&seen(vec![]), &idle(), (2 * S, 5 * S)).0, CheckVerdict::Holds);
+    assert_eq!(verdict(3, 4), Outcome::Violated);
+    assert_eq!(verdict(4, 8), Outcome::Violated);
+    assert_eq!(verdict(1, 3), Outcome::Violated);
+    assert_eq!(verdict(6, 8), Outcome::Passed);
+    assert_eq!(verdict(0, 1), Outcome::Passed);
+    assert_eq!(available(&seen(vec![]), &idle(), (2 * S, 5 * S)).0, Outcome::Passed);
 }
 
 #[test]
 fn a_gap_on_a_starved_host_is_undecided_with_figures() {
     let gap = available(&seen(vec![window(10, 13)]), &busy(120, 9, 14), (0, 20 * S));
-    assert_eq!(gap.0, CheckVerdict::Undecided, "{}", gap.1);
+    assert_eq!(gap.0, Outcome::Missing, "{}", gap.1);
     for part in ["3.00 s", "0.25 s are allowed", "starved for 2.9 s of these 3.0 s", "120 ms late"]
     {
         assert!(gap.1.contains(part), "{part}: {}", gap.1);
@@ -141,12 +136,12 @@ fn a_gap_that_starvation_cannot_explain_is_a_violation() {
     let busy_before = busy(40, 0, 10);
     for host in [busy(1, 9, 14), busy(10, 9, 14), busy_before] {
         let gap = available(&seen(vec![window(10, 13)]), &host, (0, 20 * S));
-        assert_eq!(gap.0, CheckVerdict::Violated, "{}", gap.1);
+        assert_eq!(gap.0, Outcome::Violated, "{}", gap.1);
     }
     // The longer gap can be explained, the shorter one cannot.
     let gaps = vec![window(2, 4), window(10, 13)];
     let worst = available(&seen(gaps), &busy(120, 9, 14), (0, 20 * S));
-    assert_eq!(worst.0, CheckVerdict::Violated);
+    assert_eq!(worst.0, Outcome::Violated);
     assert!(worst.1.contains("2.00 s"), "{}", worst.1);
 }
 
@@ -158,23 +153,23 @@ fn the_limit_is_the_undisturbed_systems_or_the_scenarios() {
         let seen = Availability { limit, ..seen(vec![window(3, 5)]) };
         available(&seen, &idle(), (2 * S, 9 * S))
     };
-    assert_eq!(with(slow, None).0, CheckVerdict::Holds);
+    assert_eq!(with(slow, None).0, Outcome::Passed);
     let scenario = with(slow, Some(S));
-    assert_eq!(scenario.0, CheckVerdict::Violated);
+    assert_eq!(scenario.0, Outcome::Violated);
     assert!(scenario.1.contains("allowed by the scenario"), "{}", scenario.1);
     let unknown = with(Baseline::default(), None);
-    assert_eq!(unknown.0, CheckVerdict::Undecided);
+    assert_eq!(unknown.0, Outcome::Missing);
     assert!(unknown.1.contains("available_within"), "{}", unknown.1);
 }
 
 #[test]
 fn without_a_write_there_is_no_verdict() {
     let none = available(&Availability::default(), &idle(), (0, S));
-    assert_eq!(none.0, CheckVerdict::Undecided);
+    assert_eq!(none.0, Outcome::Missing);
     let before = available(&seen(Vec::new()), &idle(), (5 * S, 9 * S));
-    assert_eq!(before.0, CheckVerdict::Undecided, "{}", before.1);
+    assert_eq!(before.0, Outcome::Missing, "{}", before.1);
     let never = Availability { succeeded: 0, ..seen(vec![window(0, 9)]) };
-    assert_eq!(available(&never, &idle(), (0, 9 * S)).0, CheckVerdict::Undecided);
+    assert_eq!(available(&never, &idle(), (0, 9 * S)).0, Outcome::Missing);
 }
 
 #[test]
@@ -182,8 +177,8 @@ fn one_write_after_healing_is_no_recovery() {
     let single =
         recovery(Some(S), None).map(|it| Recovery { unsteady_ns: Some((4 * S, 9 * S)), ..it });
     let (verdict, detail) = recovers(&found(single, idle()));
-    assert!(verdict == CheckVerdict::Violated && detail.contains("did not go on"), "{detail}");
-    assert_eq!(recovers(&found(single, busy(100, 4, 9))).0, CheckVerdict::Undecided);
+    assert!(verdict == Outcome::Violated && detail.contains("did not go on"), "{detail}");
+    assert_eq!(recovers(&found(single, busy(100, 4, 9))).0, Outcome::Missing);
 }
 
 #[test]
@@ -193,8 +188,8 @@ fn progress_is_not_violated_by_delays_of_raftq() {
         let partitions = vec![Partition { from: 0, to: u64::MAX, able, delay }];
         progress(&Findings { partitions, ..found(None, idle()) }, 3 * S, seconds * S / 10).0
     };
-    assert_eq!([verdict(0, 32), verdict(20, 60)], [CheckVerdict::Violated; 2]);
-    assert_eq!([verdict(20, 32), verdict(5_000, 600)], [CheckVerdict::Undecided; 2]);
+    assert_eq!([verdict(0, 32), verdict(20, 60)], [Outcome::Violated; 2]);
+    assert_eq!([verdict(20, 32), verdict(5_000, 600)], [Outcome::Missing; 2]);
 }
 
 #[test]
@@ -204,9 +199,9 @@ fn progress_is_undecided_only_if_the_host_was_starved_during_the_partition() {
         let partitions = vec![Partition { from: 10 * S, to: 16 * S, able, delay: Nanos::ZERO }];
         progress(&Findings { partitions, ..found(None, host) }, 3 * S, 20 * S).0
     };
-    assert_eq!(verdict(busy(100, 10, 14)), CheckVerdict::Undecided);
+    assert_eq!(verdict(busy(100, 10, 14)), Outcome::Missing);
     for host in [idle(), busy(100, 10, 12), busy(100, 0, 10)] {
-        assert_eq!(verdict(host), CheckVerdict::Violated);
+        assert_eq!(verdict(host), Outcome::Violated);
     }
 }
 
@@ -219,16 +214,16 @@ fn a_limit_from_a_starved_warm_up_decides_only_long_outages() {
         available(&seen, &idle(), (2 * S, 9 * S))
     };
     let (verdict, detail) = judged(S / 2, 2);
-    assert_eq!(verdict, CheckVerdict::Undecided);
+    assert_eq!(verdict, Outcome::Missing);
     assert!(detail.contains("starved while that was measured"), "{detail}");
-    assert_eq!([judged(S / 2, 3).0, judged(S / 50, 2).0], [CheckVerdict::Violated; 2]);
+    assert_eq!([judged(S / 2, 3).0, judged(S / 50, 2).0], [Outcome::Violated; 2]);
 }
 
 #[test]
 fn a_cluster_that_keeps_its_limits_holds_on_a_starved_host() {
     let host = busy(100, 0, 9);
-    assert_eq!(available(&seen(vec![]), &host, (2 * S, 5 * S)).0, CheckVerdict::Holds);
-    assert_eq!(recovers(&found(recovery(Some(S), None), host)).0, CheckVerdict::Holds);
+    assert_eq!(available(&seen(vec![]), &host, (2 * S, 5 * S)).0, Outcome::Passed);
+    assert_eq!(recovers(&found(recovery(Some(S), None), host)).0, Outcome::Passed);
 }
 
 fn fact(at: u64, node: &str, fact: Fact) -> TimedFact {
@@ -285,4 +280,25 @@ fn a_majority_that_is_still_starting_is_not_blamed_unless_it_hangs() {
     assert!(doubts(&["n1", "n2"], Some(50), None) && doubts(&["n1", "n2"], None, Some(S)));
     assert!(!doubts(&["n1", "n2"], None, None) && !doubts(&["n1", "n2"], Some(31), Some(S)));
     assert!(!doubts(&["n1"], Some(50), None));
+}
+
+#[test]
+fn a_slow_server_may_still_work_on_writes_that_have_timed_out() {
+    let doubts = |usual_ms: u64, failure_ms: u64, commits: Vec<Commit>| {
+        let write = |number: u64| {
+            let (sent, ok) = (number * S / 5, number < 100);
+            let took_ms = if ok { usual_ms } else { failure_ms };
+            Sample { sent, known: sent + took_ms * S / 1000, node: 0, ok }
+        };
+        let writes: Vec<_> = (0..200).map(write).collect();
+        let run = Recorded { commits, ..Recorded::default() };
+        run.doubt(WINDOW, &writes, &Starved::default()).is_some()
+    };
+    assert!(doubts(300, 1000, Vec::new()));
+    assert!(!doubts(5, 1000, Vec::new()), "a fast server has no backlog");
+    assert!(!doubts(300, 1, Vec::new()), "writes that were refused leave no work");
+    let commits =
+        |step| (0..50).map(|at| Commit { at: at * S, term: 1, index: at / step }).collect();
+    assert!(doubts(300, 1000, commits(2)));
+    assert!(!doubts(300, 1000, commits(100)), "the messages show that it commits nothing");
 }

@@ -217,7 +217,7 @@ fn by_key(calls: &Calls, history: &History<'_>, chosen: fn(&Call, &Step) -> bool
         Call { f: *f, key, asked, answer, kind, node: call.node.clone(), promise: None, ..*call }
     };
     Calls {
-        header: Header { promises: [].into(), ..calls.header },
+        header: Header { promises: [].into(), ..calls.header.clone() },
         calls: steps.map(call).collect(),
         notes: Vec::new(),
         unsure: None,

@@ -32,6 +32,7 @@ pub(super) fn call(process: u64, (begin, end): (u64, u64), kind: Kind, steps: &[
 pub(super) fn judged(calls: &[Call], level: Isolation) -> Judgement {
     let header = Header {
         raftq_history: VERSION,
+        doubts: [].into(),
         workload: raftq_common::keyword::Keyword::new("txn"),
         promises: [].into(),
         isolation: Some(level),

@@ -24,7 +24,10 @@ fn base(name: &str, length: i64, word: &str) -> Story {
             directory: format!("runs/2026-11-20-101500-{name}"),
             repeat: vec![format!("raftq replay runs/2026-11-20-101500-{name}")],
         },
-        verdict: VerdictInfo { word: word.into(), ..VerdictInfo::default() },
+        verdict: VerdictInfo {
+            word: serde_json::from_value(word.into()).expect("a verdict"),
+            ..VerdictInfo::default()
+        },
         phases: vec![
             phase("warming up", 0, 3 * S),
             phase("faults", 3 * S, length - 6 * S),
@@ -50,7 +53,11 @@ fn phase(name: &str, from: i64, to: i64) -> Phase {
 }
 
 fn finding(check: &str, verdict: &str, detail: &str) -> FindingInfo {
-    FindingInfo { check: check.into(), verdict: verdict.into(), detail: detail.into() }
+    FindingInfo {
+        check: check.into(),
+        verdict: serde_json::from_value(verdict.into()).expect("a verdict"),
+        detail: detail.into(),
+    }
 }
 
 fn band(rule: &str, does: &str, from: i64, to: i64, links: &[(usize, usize)]) -> Band {
@@ -343,7 +350,6 @@ pub(crate) fn undecided() -> Story {
     story.run.scenario = "partition.yaml".into();
     story.run.adapter = None;
     story.verdict = VerdictInfo {
-        word: "undecided".into(),
         exit_code: 2,
         findings: vec![finding("run", "undecided", "the kernel lost 12 packets of the queue")],
         warnings: vec!["n2 was restarted in another namespace".into()],

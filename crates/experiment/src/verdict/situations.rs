@@ -1,0 +1,96 @@
+//! The obligation to see each situation in a scenario's `require`.
+
+use super::Recording;
+use raftq_common::time::Nanos;
+use raftq_core::observe::Event;
+use raftq_core::wire::Kind;
+use raftq_results::facts::ReportedRole;
+use raftq_results::gap::Gap;
+use raftq_results::obligations::{Declared, Obligations};
+use raftq_results::outcome::Outcome;
+use raftq_results::sampler::Reported;
+use raftq_results::stored_run::StoredRun;
+use raftq_scenario::Situation;
+use std::collections::HashSet;
+
+impl Recording<'_> {
+    /// A gap for each required situation that was not seen.
+    pub(super) fn missed_situations(&self, network: &Outcome) -> Vec<Gap> {
+        let mut all = Obligations::default();
+        for &situation in &self.run.scenario.require {
+            let word = situation.word();
+            let seen = self.find(situation, network);
+            let seen = seen.map_err(|why| format!("the scenario requires `{word}`, but {why}"));
+            all.declare(Declared::Situation(word));
+            all.observe(&Declared::Situation(word), seen);
+        }
+        all.into_gaps((0.0, Nanos(self.end).seconds_since(self.start)))
+    }
+
+    fn find(&self, situation: Situation, network: &Outcome) -> Result<(), String> {
+        let Situation::Message(kind) = situation else {
+            let mut elections = network.wire.iter().flat_map(|wire| &wire.elections);
+            let is_seen = elections
+                .any(|election| election.at_s > 0.0 && election.leader.is_some())
+                || has_new_leader(self.found.reported.as_deref().unwrap_or_default(), self.start);
+            let why = "no new leader was seen; keep the leader away for longer";
+            return if is_seen { Ok(()) } else { Err(why.into()) };
+        };
+        if network.wire.is_none() {
+            return Err("raftq cannot see messages without a `protocol`".into());
+        }
+        let file = StoredRun::at(&self.run.directory).messages()?;
+        let start = Nanos(file.header().lead_ns);
+        if has_arrived(kind, file.valid_events(), start) {
+            return Ok(());
+        }
+        let advice = match kind {
+            Kind::Snapshot => "; use the variant `small-log`, or keep a follower away for longer",
+            _ => "",
+        };
+        Err(format!("no such message was seen to arrive{advice}"))
+    }
+}
+
+/// Whether a node reports to lead after `start` in a new term, or without terms as a new leader.
+fn has_new_leader(reported: &[Reported], start: Nanos) -> bool {
+    let claims = reported.iter().filter(|claim| claim.role == ReportedRole::Leader);
+    let (before, after): (Vec<&Reported>, Vec<_>) = claims.partition(|claim| claim.at < start);
+    before.last().is_some_and(|old| {
+        after.iter().any(|new| new.node != old.node || old.term.is_some() && new.term > old.term)
+    })
+}
+
+/// Whether a message of this kind was sent after `start`, and raftq has let it through.
+fn has_arrived(kind: Kind, mut events: impl Iterator<Item = Event>, start: Nanos) -> bool {
+    let mut withheld = HashSet::new();
+    events.any(|event| match event {
+        Event::Seen(seen) if seen.message.kind == kind && seen.at >= start => {
+            withheld.insert((seen.flow, seen.way));
+            !seen.is_withheld
+        }
+        Event::Delivered { flow, way, .. } => withheld.contains(&(flow, way)),
+        _ => false,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_leader_that_reports_again_was_not_elected() {
+        let claim = |at, node, term| Reported {
+            at: Nanos(at),
+            node,
+            role: ReportedRole::Leader,
+            term,
+            times: 3,
+        };
+        let is_new =
+            |old, node, new| has_new_leader(&[claim(1, 0, old), claim(9, node, new)], Nanos(5));
+        assert!(is_new(Some(2), 0, Some(3)) && is_new(None, 1, None));
+        assert!(!is_new(Some(2), 0, Some(2)) && !is_new(None, 0, None));
+        assert!(!has_new_leader(&[claim(1, 0, None), claim(2, 1, None)], Nanos(5)));
+    }
+}
