@@ -58,7 +58,7 @@ impl Relay {
             Err(Error::with_hint(
                 format!("a program outside the tests listens at {at}, the address of {name}"),
                 "start the nodes from a test or a fixture, at ports that are free; under plain \
-                 `raftq exec` all are",
+                 `raftq exec` all are. A cluster that runs already is tested with --attach",
             ))
         })
     }

@@ -304,7 +304,7 @@ impl RunState<'_> {
         let (mut sampler, logs) = run.observe_nodes(&cluster, &attachment.table, &recorder)?;
         let sessions = self.sessions(&cluster);
         let marker = data_loss::Marker::write(&cluster, &sessions)?;
-        let spread = fleet.as_ref().and_then(Fleet::sessions);
+        let spread = fleet.as_ref().and_then(|fleet| fleet.sessions(&cluster));
         let (loads, probe, episodes) =
             self.start_clients(&cluster, &host, &sessions, spread.as_ref())?;
         let hurry = AbortCallsOnDrop(Arc::clone(&cluster));

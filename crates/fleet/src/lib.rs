@@ -44,6 +44,11 @@ pub use validate::PATIENCE_MIN;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+/// The hint if agents may start no nodes.
+const NO_NODES: &str = "to test a cluster that runs already, add --attach with the URL of a node; \
+                        to start new nodes, run the agents without --attach-only, --allow-ports \
+                        and --allow-faults";
+
 /// What it means that a server has no login.
 const NO_LOGIN: &str = "the fleet's server needs no login (TLS alone is none): all who reach it \
     can read captured packets and logs, and falsify results; `raftq fleet keys` creates a login";

@@ -31,7 +31,7 @@
 //! unmatched counts responses that match no entry of the file
 //! lookups   the fields that an expression looks up; paths: those that were never found
 //! preflight shows before any fault that requests have their effect
-//! session   the requests of one client to one node
+//! session   the requests of one client to one node; down: the nodes that get none
 //! status    what a node reports about itself, or shows by taking a write
 //! program   the program of a node, and its version
 //! admin     requests about the cluster itself: its members, its leader, its snapshots
@@ -46,6 +46,7 @@ mod build;
 mod cache;
 mod check;
 mod connect;
+mod down;
 mod file;
 mod find;
 mod following;
@@ -205,6 +206,7 @@ struct Inner {
     reflected: Mutex<BTreeMap<String, (String, prost_reflect::MethodDescriptor)>>,
     unmatched: unmatched::Counted,
     progress: steps::Progress,
+    down: down::DownNodes,
     /// The present address of each node of a running cluster that has moved, by name.
     moved: Mutex<BTreeMap<String, Option<IpAddr>>>,
     /// The image of the nodes, once it was needed.
@@ -261,6 +263,7 @@ impl Adapter {
             drivers: Mutex::default(),
             unmatched: unmatched::Counted::default(),
             progress: steps::Progress::default(),
+            down: down::DownNodes::default(),
             moved: Mutex::default(),
             image: OnceLock::new(),
         };
@@ -300,6 +303,7 @@ impl Adapter {
             drivers: Mutex::default(),
             unmatched: unmatched::Counted::default(),
             progress: steps::Progress::default(),
+            down: down::DownNodes::default(),
             moved: Mutex::default(),
             image: OnceLock::new(),
         };

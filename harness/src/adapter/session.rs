@@ -178,7 +178,7 @@ impl NodeSession {
         };
         let interpretation = match request {
             Request::Extra(Extra::Watch, asked) => {
-                let (transport, node) = self.transport(ask);
+                let (transport, node) = self.transport(ask)?;
                 let call = Call { node, spec: ask, arguments: &arguments, fields: &fields, limit };
                 let lines = transport.stream(&call)?;
                 events(lines.map(interpret), asked["until"].as_u64())?
@@ -219,15 +219,20 @@ impl NodeSession {
         fields: &Value,
         limit: Duration,
     ) -> Result<RawResponse, Failure> {
-        let (transport, node) = self.transport(ask);
+        self.was_sent = false;
+        let (transport, node) = self.transport(ask)?;
         let raw = transport.call(&Call { node, spec: ask, arguments, fields, limit });
         self.was_sent = !matches!(raw, Err(Failure::NotDone(_)));
         raw
     }
 
-    fn transport(&mut self, ask: &RequestSpec) -> (&mut dyn Transport, &Destination) {
+    fn transport(
+        &mut self,
+        ask: &RequestSpec,
+    ) -> Result<(&mut dyn Transport, &Destination), Failure> {
+        self.adapter.down.check(&self.node.name)?;
         let open = || transport::open(ask.way(), &self.node);
-        (&mut **self.transports.entry(ask.way()).or_insert_with(open), &self.node)
+        Ok((&mut **self.transports.entry(ask.way()).or_insert_with(open), &self.node))
     }
 
     /// The fields that templates can use.

@@ -105,7 +105,7 @@ impl Net {
     /// Checks that the ports of a node are free. Otherwise the node would fail some seconds later,
     /// with an error of its own.
     pub(super) fn check_ports(&self, place: &NodePlace) -> Result<()> {
-        // On another host, the node itself finds out.
+        // On another host, its agent checks them.
         let Some(space) = self.node_space(&place.name) else { return Ok(()) };
         let taken = space.inside(|| {
             let is_taken = |port: u16| {

@@ -109,6 +109,8 @@ impl Joined {
             RequestBody::Prepare { adapter, places, node } => {
                 let is_own = places[node].data.starts_with(self.directory());
                 validate::must(is_own, "the directory of the node").map_err(invalid)?;
+                places[node].check_unbound()?;
+                places[node].check_unforwarded()?;
                 let adapter = adapter.load().map_err(error)?;
                 self.experiment
                     .get_or_init(|| Experiment::new(adapter, places, node, self.directory()));

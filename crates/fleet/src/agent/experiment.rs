@@ -18,6 +18,8 @@ type Connection = Arc<Mutex<Box<dyn Session>>>;
 pub(super) struct Experiment {
     adapter: Adapter,
     places: Vec<NodePlace>,
+    /// That of this host's node.
+    own: NodePlace,
     /// `None` after the end.
     node: Mutex<Option<LocalNode>>,
     log: PathBuf,
@@ -31,9 +33,10 @@ impl Experiment {
         node: usize,
         directory: &Path,
     ) -> Self {
+        let own = places[node].clone();
         let (mut node, log) = (LocalNode::new(&adapter, &places, node), directory.join("node.log"));
         node.log_to(log.clone());
-        Self { adapter, places, node: Mutex::new(Some(node)), log, sessions: Mutex::default() }
+        Self { adapter, places, own, node: Mutex::new(Some(node)), log, sessions: Mutex::default() }
     }
 
     pub(super) fn step(&self, step: Step, reply: Option<Reply>) -> Result<(), Error> {
@@ -46,9 +49,19 @@ impl Experiment {
         };
         validate::must(nodes.iter().all(|i| *i < self.places.len()), "a node").map_err(invalid)?;
         match step {
-            Step::Path(joining) => answer(reply, &self.node(|node| node.path(&joining))),
+            Step::Path(joining) => {
+                let hint = "to test a cluster that runs there already, add --attach instead";
+                let path = self.node(|node| {
+                    node.path(&joining)
+                        .map_err(|missing| Error::with_hint(missing.to_string(), hint))
+                });
+                answer(reply, &path);
+            }
             Step::Program => answer(reply, &self.node(|node| node.program())),
             Step::Act(action) => {
+                if let NodeAction::Start(_) = action {
+                    self.own.check_unbound()?;
+                }
                 answer(reply, &self.node(|node| Ok((node.act(&action)?, node.ended()))));
             }
             Step::Log(from) => {

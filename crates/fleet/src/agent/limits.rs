@@ -87,8 +87,10 @@ impl Allowed {
                 })
             }
             RequestBody::Node(_, NodeRequest::Act(_, action)) => self.action(action),
-            RequestBody::Prepare { .. }
-            | RequestBody::Experiment(_)
+            RequestBody::Prepare { .. } => {
+                self.program().map_err(|refusal| Error::with_hint(refusal.message, crate::NO_NODES))
+            }
+            RequestBody::Experiment(_)
             | RequestBody::Hunt { .. }
             | RequestBody::Finished
             | RequestBody::Fetch { .. }

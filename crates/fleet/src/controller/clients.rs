@@ -7,7 +7,9 @@
 
 use super::link::Link;
 use crate::messages::{Called, RequestBody, Step};
+use raftq_harness::adapter::Adapter;
 use raftq_harness::clients::Sessions;
+use raftq_harness::cluster::Cluster;
 use raftq_harness::system::{Failure, Promise, Request, Response, Session};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -17,17 +19,29 @@ use std::time::Duration;
 const WAY: Duration = Duration::from_secs(1);
 
 /// Opens each connection on the next host.
-pub(super) fn sessions(links: Vec<Link>) -> Sessions {
+pub(super) fn sessions(links: Vec<Link>, cluster: &Cluster) -> Sessions {
+    let (adapter, places) = (cluster.adapter().clone(), cluster.places().to_vec());
     let opened = AtomicUsize::new(0);
     Arc::new(move |node| {
         let number = opened.fetch_add(1, Ordering::Relaxed);
         let link = links[number % links.len()].clone();
-        Ok(Box::new(RemoteSession { link, number: number as u64, node, promise: None }))
+        let (adapter, name) = (adapter.clone(), places[node].name.clone());
+        Ok(Box::new(RemoteSession {
+            link,
+            adapter,
+            name,
+            number: number as u64,
+            node,
+            promise: None,
+        }))
     })
 }
 
 struct RemoteSession {
     link: Link,
+    adapter: Adapter,
+    /// The name of the node.
+    name: String,
     number: u64,
     node: usize,
     promise: Option<Promise>,
@@ -39,6 +53,7 @@ impl Session for RemoteSession {
         if self.link.is_lost() {
             return Err(Failure::NotDone(format!("{} was lost", self.link.host)));
         }
+        self.adapter.check_up(&self.name)?;
         let call =
             Step::Call { session: self.number, node: self.node, request: request.clone(), limit };
         let called = self.link.ask::<Called>(RequestBody::Experiment(call), limit + WAY);

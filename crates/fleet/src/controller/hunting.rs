@@ -52,8 +52,10 @@ impl Hunters {
         let mut present = fleet.greet(1)?;
         present.retain(|agent| agent.programs);
         if present.is_empty() {
-            let hint = "start them without --attach-only, --allow-ports and --allow-faults";
-            return Err(Error::with_hint("no agent of this fleet may start programs", hint));
+            return Err(Error::with_hint(
+                "no agent of this fleet may start programs",
+                crate::NO_NODES,
+            ));
         }
         let queue = fleet.bus.create_queue(Duration::from(fleet.settings.timeout) * 2)?;
         let mut hunters = Self { queue, hosts: Vec::new(), fleet };

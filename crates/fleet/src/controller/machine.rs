@@ -6,7 +6,7 @@ use crate::lock;
 use crate::messages::{Part, RequestBody, Step};
 use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
 use raftq_common::error::Context;
-use raftq_harness::adapter::{Joining, Program};
+use raftq_harness::adapter::{Adapter, Joining, Program};
 use raftq_harness::cluster::{Machine, NodeAction};
 use raftq_harness::{Error, Result};
 use serde::de::{DeserializeOwned, IgnoredAny};
@@ -34,6 +34,9 @@ pub(super) struct Remote {
 #[derive(Debug)]
 struct Shared {
     link: Link,
+    adapter: Adapter,
+    /// The name of the node.
+    name: String,
     /// Locked during each request, so that no response about a former process comes after a start.
     log: Mutex<Log>,
     /// How the node has exited by itself.
@@ -47,8 +50,15 @@ struct Log {
 }
 
 impl Remote {
-    pub(super) fn new(link: Link) -> Result<Self> {
-        let shared = Arc::new(Shared { link, log: Mutex::default(), ended: Mutex::default() });
+    pub(super) fn new(link: Link, adapter: Adapter, name: String) -> Result<Self> {
+        adapter.set_down(&name, true);
+        let shared = Arc::new(Shared {
+            link,
+            adapter,
+            name,
+            log: Mutex::default(),
+            ended: Mutex::default(),
+        });
         let (copying, over) = bounded(0);
         let own = Arc::clone(&shared);
         let copy = move || {
@@ -70,13 +80,25 @@ impl Remote {
 }
 
 impl Shared {
+    /// Another program may take the ports of a node that is down, so that gets no requests.
+    fn set_down(&self, is_down: bool) {
+        self.adapter.set_down(&self.name, is_down);
+    }
+
     /// Copies the next part of the log. If there is more, returns the size of all of it.
     fn copy(&self, log: &mut Log) -> Option<u64> {
         let file = log.file.as_mut()?;
+        // An agent ends its node when it leaves the run.
+        if self.link.is_lost() {
+            self.set_down(true);
+        }
         // Beyond the limit, the request only shows whether the node still runs.
         let from = if log.copied < LOG_MAX { log.copied } else { u64::MAX >> 2 };
         let asked = RequestBody::Experiment(Step::Log(from));
         let (part, ended): (Part, Option<String>) = self.link.ask(asked, ANSWER).ok()?;
+        if ended.is_some() {
+            self.set_down(true);
+        }
         let mut bytes = part.bytes().ok()?;
         log.copied += bytes.len() as u64;
         if log.copied >= LOG_MAX && !bytes.is_empty() {
@@ -117,9 +139,14 @@ impl Machine for Remote {
             let file = OpenOptions::new().create(true).append(true).open(&self.output);
             log.file = Some(file.context(|| format!("the log {}", self.output.display()))?);
             *lock(&self.shared.ended) = None;
-            return Ok(ask()?.0);
+            let (remark, ended) = ask()?;
+            self.shared.set_down(ended.is_some());
+            return Ok(remark);
         }
         let (remark, ended) = ask()?;
+        if ended.is_some() || matches!(action, NodeAction::Kill | NodeAction::Stop) {
+            self.shared.set_down(true);
+        }
         // The node's lines until then come before raftq's line about this action.
         self.shared.copy(&mut lock(&self.shared.log));
         // Polling would miss an exit just before a kill.

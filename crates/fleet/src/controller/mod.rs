@@ -153,16 +153,22 @@ impl Fleet {
             hosts.iter().zip(directories).map(|((_, ip), directory)| (*ip, directory.join("data")));
         let machine = |places: &[NodePlace], node: usize| {
             let link = self.joined.borrow()[node].clone();
-            let (adapter, places) = (Box::new(adapter.portable()), places.to_vec());
-            link.ask::<()>(RequestBody::Prepare { adapter, places, node }, ACT)?;
-            Ok(Box::new(machine::Remote::new(link)?) as Box<dyn Machine>)
+            let portable = Box::new(adapter.portable());
+            link.ask::<()>(
+                RequestBody::Prepare { adapter: portable, places: places.to_vec(), node },
+                ACT,
+            )?;
+            let remote = machine::Remote::new(link, adapter.clone(), places[node].name.clone())?;
+            Ok(Box::new(remote) as Box<dyn Machine>)
         };
         Cluster::prepare_on(homes.collect(), &machine, adapter, options)
     }
 
     /// Connections for the clients of that cluster, if they are to call from its hosts.
-    pub fn sessions(&self) -> Option<Sessions> {
-        self.settings.spreads_clients.then(|| clients::sessions(self.joined.borrow().clone()))
+    pub fn sessions(&self, cluster: &Cluster) -> Option<Sessions> {
+        self.settings
+            .spreads_clients
+            .then(|| clients::sessions(self.joined.borrow().clone(), cluster))
     }
 
     /// Asks each agent whether it still takes part. Returns why the first one does not.

@@ -5,6 +5,7 @@
 //! asks for that. A response with any status counts as a response.
 
 use super::{Call, Destination, Parts, RESPONSE_MAX, Transport};
+use crate::adapter::Inner;
 use crate::adapter::connect::{ByName, Refusal, address_of};
 use crate::adapter::response::RawResponse;
 use crate::clock::Deadline;
@@ -12,6 +13,7 @@ use crate::system::Failure;
 use std::cell::RefCell;
 use std::io::{BufRead, BufReader, ErrorKind};
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 use std::time::Duration;
 use ureq::config::Config;
 use ureq::http::header::{CONTENT_TYPE, LOCATION};
@@ -61,6 +63,7 @@ pub(super) struct Connection {
     redirects_to: Vec<String>,
     /// The address and the name of each node.
     nodes: Vec<(IpAddr, String)>,
+    adapter: Arc<Inner>,
 }
 
 /// Resolves only host names. ureq's own resolver starts a thread for each request, also to an
@@ -131,7 +134,8 @@ impl Connection {
         let agent = ureq::Agent::with_parts(config, connector, AddressFirst(pinned));
         let (redirects_to, nodes) = (node.redirects_to.clone(), node.nodes.clone());
         let is_running = node.connection.is_some();
-        Self { agent, refusal: RefCell::default(), is_running, redirects_to, nodes }
+        let adapter = Arc::clone(&node.adapter);
+        Self { agent, refusal: RefCell::default(), is_running, redirects_to, nodes, adapter }
     }
 
     fn open(&self, mut asked: HttpRequest<'_>, limit: Duration) -> Result<Response<Body>, Failure> {
@@ -160,13 +164,20 @@ impl Connection {
     /// Where to call a host and port, if they are those of a node. This host may not resolve a name
     /// such as `vault1` or `vault-0.vault-internal`, so its first label counts.
     fn node_at(&self, host: &Authority) -> Option<String> {
-        let is_node = |it: &str| self.redirects_to.iter().any(|node| node == it);
+        let is_node =
+            |at: &str| self.redirects_to.iter().any(|node| node == at) && !self.is_down(at);
         if is_node(host.as_str()) {
             return Some(host.to_string());
         }
         let (label, port) = (host.host().split('.').next()?, host.port_u16()?);
         let address = address_of(label, &self.nodes)?;
         Some(SocketAddr::new(address, port).to_string()).filter(|it| is_node(it))
+    }
+
+    fn is_down(&self, at: &str) -> bool {
+        let Ok(at) = at.parse::<SocketAddr>() else { return false };
+        let mut nodes = self.nodes.iter();
+        nodes.any(|(address, name)| *address == at.ip() && self.adapter.down.check(name).is_err())
     }
 
     fn open_once(
