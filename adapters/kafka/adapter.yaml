@@ -55,6 +55,7 @@ node:
 
 driver:
   program: '{{ beside("raftq-kafka") }}'
+  anonymous: true
 
 # Kafka adds only a voter that runs and has caught up.
 steps:

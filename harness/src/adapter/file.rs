@@ -233,6 +233,9 @@ pub(super) struct DriverFields {
     /// Whether one process serves all sessions with a node, with concurrent calls.
     #[serde(default)]
     pub(super) shared: bool,
+    /// Whether the program has neither logins nor TLS. raftq then rejects the user's credentials.
+    #[serde(default)]
+    pub(super) anonymous: bool,
     /// Options that are sent to the program in addition to the nodes.
     #[serde(default)]
     pub(super) options: Map<String, Value>,

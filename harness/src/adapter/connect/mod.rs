@@ -91,6 +91,7 @@ impl Connection {
             variable(name)?.trim_end_matches('/').rsplit_once(':')?.1.parse().ok()
         });
         check_names(&settings, adapter)?;
+        check_anonymous(given, adapter)?;
         check_used(given, adapter)?;
         let settings = settings.with_secrets()?;
         for secret in SECRETS.iter().filter_map(|[secret, _]| settings.get(secret)) {
@@ -184,6 +185,22 @@ fn means_tls(value: &str) -> Option<bool> {
     let asks =
         value == "1" || ["true", "https://", "tls://"].iter().any(|it| value.starts_with(it));
     (asks || value.starts_with("http://")).then_some(asks)
+}
+
+/// Rejects the settings that a driver with `anonymous` would ignore.
+fn check_anonymous(given: &Settings, adapter: &Inner) -> Result<()> {
+    let is_anonymous = adapter.file.driver.as_ref().is_some_and(|driver| driver.anonymous);
+    let is_ignored = |name: &&str| match *name {
+        "tls" | "skip_verify" | "saved_login" => given.is_on(name),
+        _ => given.has_any(&[name]),
+    };
+    COMMON.into_iter().find(is_ignored).filter(|_| is_anonymous).map_or(Ok(()), |name| {
+        let adapter = &adapter.source.name;
+        Err(Error::input_with_hint(
+            format!("the adapter {adapter} has neither logins nor TLS, and cannot use `{name}`"),
+            "leave it out; for nodes that need it, name them in a rule file, and use no adapter",
+        ))
+    })
 }
 
 /// Credentials that no request would have must not be ignored. A driver gets all settings.

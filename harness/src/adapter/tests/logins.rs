@@ -214,6 +214,16 @@ fn a_login_that_the_adapter_would_ignore_is_rejected() {
 }
 
 #[test]
+fn a_driver_without_logins_and_tls_rejects_their_settings() {
+    let logins = ["user", "password", "password_file", "token", "token_file"];
+    for setting in logins.into_iter().chain(["cacert", "cert", "key", "tls", "skip_verify"]) {
+        let error = connection("kafka", &[(setting, "true")], &[]).expect_err(setting);
+        assert!(error.message.ends_with(&format!("cannot use `{setting}`")), "{error}");
+    }
+    connection("kafka", &[("tls", "false"), ("peer_port", "9093")], &[]).expect("they are used");
+}
+
+#[test]
 fn the_scheme_of_an_address_decides_about_tls_unless_an_option_does() {
     let name = [("server_name", "nomad")];
     for (address, given, uses_tls) in
@@ -267,4 +277,16 @@ fn variables_can_switch_verification_off_and_name_a_port() {
         let connection = connection("consul", &[], &[("CONSUL_HTTP_ADDR", address)]);
         assert_eq!(connection.expect(address).variable_port, port);
     }
+}
+
+#[test]
+fn a_node_that_is_down_gets_no_request() {
+    let (port, server) = serve(vec![DONE]);
+    let adapter = etcd("me:hidden");
+    let mut session = session(&adapter, port);
+    adapter.set_down("n1", true);
+    assert_eq!(session.call(&write(), LIMIT), Err(Failure::NotDone("n1 is down".into())));
+    adapter.set_down("n1", false);
+    assert_eq!(session.call(&write(), LIMIT), Ok(Response::Done));
+    assert_eq!(server.join().expect("a server").len(), 1);
 }
