@@ -46,7 +46,11 @@ fn the_demo_needs_no_files() {
 
 #[test]
 fn etcd_holds_and_runs_on_one_loopback_too() {
+    // That loopback is not the host's, on which another program has the client port of n1.
+    let other = std::net::TcpListener::bind("127.0.0.1:2479").expect("the sandbox has it free");
+    other.set_nonblocking(true).expect("a socket");
     let ran = run_text(SHORT, &["--adapter", "etcd", "--topology", "loopback"]);
+    assert!(other.accept().is_err(), "raftq has connected: {}", ran.said());
     assert_eq!(ran.code, Some(0), "{}", ran.said());
     assert_eq!(ran.check("linearizable"), "holds");
 }

@@ -5,6 +5,7 @@ mod hunts;
 mod limits;
 mod logins;
 mod orders;
+mod ports;
 mod runs;
 mod setup;
 mod shipped;

@@ -197,4 +197,5 @@ fn what_cannot_start_is_reported_with_its_cause() {
     must_say(&fleet, &["--nodes=1", "--node-arg=--wrong"], "unexpected argument '--wrong'");
     let fleet = Fleet::bare(1).with_servers(1, "").with_agents(&["--attach-only"]);
     must_say(&fleet, &["--nodes=1"], "h1: its agent starts no nodes");
+    must_say(&fleet, &["--nodes=1"], "add --attach with");
 }
