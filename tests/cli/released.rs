@@ -7,6 +7,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use tempfile::TempDir;
 
+const HUNTS: [&str; 4] =
+    ["hunt.tar.gz", "ae41ff31/hunt.tar.xz", "f521d40a/hunt.tar.xz", "c93dde14/hunt.tar.xz"];
+
 fn released(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/released").join(name)
 }
@@ -48,6 +51,7 @@ fn run_directories_are_judged_and_reported() {
         ("run-workloads.tar.gz", vec![""]),
         ("ae41ff31/run-steps.tar.xz", vec![""]),
         ("f521d40a/run-steps.tar.xz", vec![""]),
+        ("c93dde14/run-steps.tar.xz", vec![""]),
     ] {
         let (_scratch, directory) = unpacked(name);
         for run in runs {
@@ -80,7 +84,7 @@ fn a_report_destroys_nothing_of_its_run() {
 #[test]
 #[ignore = "needs xz; make test runs it"]
 fn the_violation_of_a_hunt_is_judged_and_reported() {
-    for archive in ["hunt.tar.gz", "ae41ff31/hunt.tar.xz", "f521d40a/hunt.tar.xz"] {
+    for archive in HUNTS {
         let (_scratch, hunt) = unpacked(archive);
         let run = hunt + "/1-linearizable";
         assert_eq!(raftq(&["check", &run]).status.code(), Some(1));
@@ -93,11 +97,22 @@ fn the_violation_of_a_hunt_is_judged_and_reported() {
 #[ignore = "needs xz; make test runs it"]
 fn the_scenario_of_a_hunt_gives_a_slow_system_its_time() {
     let slow = Adapter::load("rabbitmq").expect("an adapter");
-    for archive in ["hunt.tar.gz", "ae41ff31/hunt.tar.xz", "f521d40a/hunt.tar.xz"] {
+    for archive in HUNTS {
         let (_scratch, hunt) = unpacked(archive);
         let path = Path::new(&hunt).join("1-linearizable.yaml");
         let (scenario, _) = Scenario::load(&path, &Replacements::default()).expect("a scenario");
         assert_eq!(scenario.recovery_limit(&slow), slow.recovers_within().into(), "{archive}");
+    }
+}
+
+#[test]
+#[ignore = "needs xz; make test runs it"]
+fn a_find_and_the_run_of_its_retest_are_opened() {
+    let (_scratch, retest) = unpacked("c93dde14/retest.tar.xz");
+    let (run, find) = (format!("{retest}/1"), format!("{retest}/../finds/stale.yaml"));
+    for (args, code) in [(["check", &run], 1), (["report", &run], 0), (["lint", &find], 0)] {
+        let ended = raftq(&args);
+        assert_eq!(ended.status.code(), Some(code), "{args:?}: {ended:?}");
     }
 }
 
@@ -134,9 +149,15 @@ fn adapter_files_are_accepted() {
 #[test]
 fn every_command_and_flag_is_there() {
     let read = |name| fs::read_to_string(released(name)).expect("a file");
-    let text = ["help.txt", "help-with-hunt.txt", "ae41ff31/help.txt", "f521d40a/help.txt"]
-        .map(read)
-        .join("\n");
+    let text = [
+        "help.txt",
+        "help-with-hunt.txt",
+        "ae41ff31/help.txt",
+        "f521d40a/help.txt",
+        "c93dde14/help.txt",
+    ]
+    .map(read)
+    .join("\n");
     let mut seen = 0;
     for part in text.split("\n=== ") {
         let (command, help) = if part.starts_with("Puts") {

@@ -1,6 +1,7 @@
 //! This version repeats a run, and resumes a hunt, that earlier releases have recorded.
 
 use raftq_testkit::experiment::{root, run_text};
+use serde_json::{Map, Value};
 use std::process::Command;
 use tempfile::TempDir;
 
@@ -43,8 +44,16 @@ fn a_released_hunt_goes_on() {
         ("hunt.tar.gz", "--for=1s"),
         ("ae41ff31/hunt.tar.xz", "--for=0s"),
         ("f521d40a/hunt.tar.xz", "--for=0s"),
+        ("c93dde14/hunt.tar.xz", "--for=0s"),
     ] {
         let scratch = unpacked(archive);
+        // A hunt that knows its binary would first retest its find, which shows only by chance.
+        let path = scratch.path().join("hunt/hunt.json");
+        let mut state: Map<String, Value> =
+            serde_json::from_slice(&std::fs::read(&path).expect("its state")).expect("JSON");
+        if state.remove("sources").is_some() {
+            std::fs::write(path, Value::from(state).to_string()).expect("it is a copy");
+        }
         let raftq = Command::new(env!("CARGO_BIN_EXE_raftq"))
             .args(["hunt", "embedded", "--node-arg=--bug=stale-reads", time, "-j1"])
             .arg("--out")
