@@ -268,3 +268,17 @@ fn alone_on_a_terminal_it_says_where_to_begin() {
     let (code, _, stderr) = raftq::<&str>(&[]);
     assert!(code == Some(4) && stderr.contains("Usage:"), "{stderr}");
 }
+
+#[test]
+fn an_adapter_replaces_only_the_default_limit_of_a_recovery() {
+    use raftq_scenario::{Replacements, Scenario};
+    let slow = raftq_harness::adapter::Adapter::load("rabbitmq").expect("an adapter");
+    let file = tempfile::NamedTempFile::new().expect("a file");
+    let own = std::time::Duration::from_millis(100);
+    for (key, limit) in [("", slow.recovers_within()), ("recovers_within: 100ms", own)] {
+        std::fs::write(&file, [raftq_testkit::experiment::SHORT, key].concat())
+            .expect("a scenario");
+        let (scenario, _) = Scenario::load(file.path(), &Replacements::default()).expect(key);
+        assert_eq!(scenario.recovery_limit(&slow), limit.into(), "{key}");
+    }
+}

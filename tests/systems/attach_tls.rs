@@ -130,11 +130,12 @@ fn the_probe_is_at_its_symbol_in_a_program_that_lld_has_linked_as_pie() {
     let source =
         "package main\nimport \"crypto/tls\"\nfunc main() { tls.Client(nil, nil).Handshake() }";
     fs::write(directory.path().join("node.go"), source).expect("a file");
-    let script = "GOCACHE=$PWD/cache go build -buildmode=pie \
+    let script = "go build -buildmode=pie \
                   -ldflags '-linkmode external -extldflags -fuse-ld=lld' node.go && \
                   objdump --file-offsets '--disassemble=crypto/tls.(*Config).writeKeyLog' node";
     let mut build = Command::new("sh");
     build.args(["-c", script]).env("LC_ALL", "C").current_dir(directory.path());
+    build.env("GOCACHE", raftq_testkit::go::cache());
     let (code, listing, errors) = raftq_testkit::cli::printed(&mut build);
     assert_eq!(code, Some(0), "{errors}");
     let found = key_log_function(&directory.path().join("node")).expect("it is readable");

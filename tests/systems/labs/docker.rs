@@ -61,24 +61,18 @@ fn the_first_cut_needs_no_file_and_every_kind_of_name_finds_the_nodes() {
 }
 
 #[test]
-fn services_are_cut_delayed_paused_and_killed() {
-    up().cut_delay_pause_and_kill();
-}
-
-#[test]
-fn a_container_with_a_new_address_stays_cut_off() {
-    up().recreate_during_cut();
-}
-
-#[test]
-fn the_right_container_is_cut_after_two_have_swapped_their_addresses() {
+fn services_get_faults_by_name_at_whatever_address_they_return() {
+    let lab = up();
+    lab.cut_delay_pause_and_kill();
     // Docker gives out the lowest free address.
-    up().cut_after_swap(|lab| {
+    lab.cut_after_swap(|lab| {
         let mut order = ["etcd1", "etcd3"];
         order.sort_by_key(|node| lab.address(node));
         let [low, high] = order.map(|node| format!("compose-{node}-1"));
         sh(&format!("docker kill {low} {high}; docker start {high}; docker start {low}"));
     });
+    lab.await_health();
+    lab.recreate_during_cut();
 }
 
 #[test]

@@ -35,15 +35,13 @@ fn elections_of_an_internal_group_count_if_it_is_named() {
 }
 
 #[test]
-fn an_adapter_replaces_only_the_default_limit() {
+fn the_limit_of_a_scenario_counts_although_its_adapter_has_a_longer_one() {
     let slow = ("  join_args:", "  recovers_within: 30s\n  join_args:");
     let kill = "rules: [{ node: any, do: kill, for: 200ms }]\n";
     let ran = run_example(slow, &format!("{kill}recovers_within: 100ms"));
     assert_eq!(ran.summary()["recovery"]["limit_ns"], 100_000_000);
     // Only an exceeded limit is named. `timing/liveness.rs` tests the verdict that follows.
     assert!(ran.detail("recovers").contains("0.1 s are allowed"), "{}", ran.said());
-    let ran = run_example(slow, kill);
-    assert_eq!(ran.summary()["recovery"]["limit_ns"], 30_000_000_000_u64);
 }
 
 #[test]
