@@ -20,7 +20,7 @@ SCENARIOS := sanity clients restart partition slow flaky wan pause membership sn
 # The targets that need each group of tools/setup.sh.
 GROUPS := cargo host etcd test user long dev labs bare bench dist fuzz mutants etcd-mutants stock go java
 need.cargo := build build-raftq build-bench install clean-host test-docs test-simulation lint-rust \
-	lint-text bench-check bench-decode bench-table
+	lint-text test-histories bench-check bench-decode bench-table
 need.host := setup-host demo bench-long
 need.etcd := demo-etcd
 need.test := setup-test test test-quick tests-built
@@ -28,7 +28,7 @@ need.user := setup finds finds-newest $(FINDS:%=find-%) $(SCENARIOS:%=test-%) te
 	test-healthy test-busy test-all bench bench-clients bench-fleet bench-disk bench-hunt bench-bugs \
 	bench-mutants bench-etcd-mutants bench-real bench-systems bench-shrink bench-fixes \
 	bench-several bench-busy
-need.long := test-timing test-mistakes test-endings test-deaths test-steady
+need.long := test-timing test-mistakes test-endings test-deaths test-steady test-evidence
 need.dev := setup-dev check lint lint-scripts lint-web test-fleet page pictures
 need.labs := setup-labs setup-systems test-labs test-systems
 need.bare := test-bare
@@ -50,7 +50,7 @@ NEEDED := $(foreach group,$(GROUPS),$(if $(call goals,$(need.$(group))),$(group)
 	$(if $(call goals,test-systems test-steady test-healthy test-all bench-systems),$(DOWNLOADED:%=get-%))
 WITH_SETUP := $(sort $(foreach group,$(GROUPS),$(need.$(group))))
 
-.PHONY: help help-all needed uninstall $(WITH_SETUP)
+.PHONY: help help-all needed uninstall systems-downloaded systems-built $(WITH_SETUP)
 
 help:
 	@echo 'make demo             start a Raft cluster, cut its leader off, kill another; was it right?'
@@ -91,6 +91,8 @@ help-all: help
 	@echo 'make test-endings     each signal in each phase on a running cluster'
 	@echo 'make test-steady      cut, run and hunt on five running systems, healthy and degraded'
 	@echo 'make test-simulation  random rules and inputs in virtual time, for 30 minutes (SECONDS=n SEED=n)'
+	@echo 'make test-evidence    generated runs that lose evidence, for 30 minutes (SECONDS=n SEED=n)'
+	@echo 'make test-histories   histories of other projects with known verdicts (RAFTQ_HISTORIES=directory)'
 	@echo 'make test-labs        only Docker and Kubernetes; nodes get 20 new addresses in a cut (TRIES=n)'
 	@echo 'make test-fleet       clusters on several sandboxed hosts; the same verdicts as on one (SEEDS=n)'
 	@echo 'make test-NAME        one scenario: $(SCENARIOS)'
@@ -198,9 +200,16 @@ test-timing:
 
 test-systems:
 	@RAFTQ_BUILD=full tools/test.sh built
-	@tools/run.sh user $(TARGET)/systems/raftq get $(DOWNLOADED) $(BUILT)
+	@$(MAKE) --no-print-directory --jobs=2 systems-downloaded systems-built
 	@tools/test.sh systems
 	@tools/web.sh test
+
+# Parts of test-systems. One waits for the network, while the other one compiles.
+systems-downloaded:
+	@tools/run.sh user $(TARGET)/systems/raftq get $(DOWNLOADED)
+
+systems-built:
+	@tools/run.sh user $(TARGET)/systems/raftq get $(BUILT)
 
 tests-built:
 	@tools/test.sh built
@@ -219,6 +228,15 @@ test-steady:
 test-simulation:
 	@tools/run.sh user env RAFTQ_SIMULATION_SECONDS=$(or $(SECONDS),1800) RAFTQ_SIMULATION_SEED=$(or $(SEED),0) \
 		cargo test --workspace --profile systems --test simulation -- --nocapture random_scripts
+
+test-evidence:
+	@RAFTQ_EVIDENCE_SECONDS=$(or $(SECONDS),1800) RAFTQ_EVIDENCE_SEED=$(or $(SEED),0) tools/test.sh evidence
+
+test-histories:
+	@test -s "$(RAFTQ_HISTORIES)/expected.tsv" || \
+		{ echo 'Set RAFTQ_HISTORIES to a directory with an expected.tsv; see docs/contributing.md' >&2; exit 1; }
+	@tools/run.sh user cargo build --bin raftq --examples
+	@tools/run.sh user tools/testing/histories.sh $(TARGET)/debug/raftq "$(RAFTQ_HISTORIES)"
 
 test-deaths:
 	@RAFTQ_DEATHS=20 tools/test.sh long --no-capture death::

@@ -3,14 +3,14 @@
 #
 #   test.sh default [--no-capture] [PATTERN...]    the quick tests, or those with PATTERN in their name
 #   test.sh rootless [--no-capture] [PATTERN...]   the same without those that need root
-#   test.sh timing|systems|long [NEXTEST ARGS...]  a profile of .config/nextest.toml
+#   test.sh PROFILE [NEXTEST ARGS...]              timing, systems, long or evidence of .config/nextest.toml
 #   test.sh docs                                   the examples in doc comments
 #   test.sh built                                  only builds
 #   test.sh list GROUP|all                         prints the binary and the name of each test
 #   test.sh count                                  checks that each test is in exactly one group
 #
 # With RAFTQ_BUILD=full the quick tests use the build of the long ones. With RAFTQ_BARE_PATH=1 they
-# find only the binaries that their setup installs.
+# find only the binaries that their setup installs. The times of a group are kept in target/times/.
 set -eu
 cd "$(dirname "$0")/.."
 # shellcheck source=/dev/null
@@ -45,6 +45,14 @@ find_python() {
     if [ "$(head -c 2 "$(command -v python3)")" = '#!' ]; then PATH="${python%/*}:$PATH"; fi
 }
 
+# Keeps the rows on its input for tools/testing/times.py, and prints the slowest.
+keep_times() {
+    times=$(tools/target-dir.sh)/times
+    as_user mkdir -p "$times"
+    say "" "The slowest tests, in seconds:"
+    as_user tee "$times/tests-$group.tsv" | cut -f 2- | sort -rn | awk "NR <= ${SLOWEST:-10}" >&2
+}
+
 # quick root|user ARGS...
 quick() {
     who=$1
@@ -58,9 +66,14 @@ quick() {
         tools/testing/minimal-path.sh "$scratch/test" test
         set -- --plain-path "$scratch/cargo" --path "$scratch/test" "$@"
     fi
+    # The user may be unable to create a file there.
+    install -m 666 /dev/null "$scratch/times.tsv"
     chmod -R a+rX "$scratch"
-    "as_$who" tools/testing/keep-cpus-awake.sh tools/testing/quick.py \
-        --workspace "$scratch/workspace.json" --build "$scratch/build.jsonl" "$@"
+    code=0
+    "as_$who" tools/testing/keep-cpus-awake.sh tools/testing/quick.py --times "$scratch/times.tsv" \
+        --workspace "$scratch/workspace.json" --build "$scratch/build.jsonl" "$@" || code=$?
+    [ ! -s "$scratch/times.tsv" ] || keep_times <"$scratch/times.tsv"
+    return "$code"
 }
 
 # nextest runs as root, and must not call cargo then: it gets what cargo knows in files.
@@ -90,9 +103,7 @@ run_profile() {
     code=0
     nextest as_root run "$group" "$@" || code=$?
     if [ -e "$scratch/$group/junit.xml" ]; then
-        say "" "The slowest tests, in seconds:"
-        sed -n 's/.*<testcase name="\([^"]*\)".* time="\([0-9.]*\)".*/\2 \1/p' \
-            "$scratch/$group/junit.xml" | sort -rn | head -n "${SLOWEST:-10}" >&2
+        tools/testing/times.py junit "$scratch/$group/junit.xml" | keep_times
     fi
     as_root rm -rf "${scratch:?}/$group"
     return "$code"
@@ -132,7 +143,7 @@ group=${1:-}
 case $group in
 default) quick root "$@" ;;
 rootless) quick user "$@" ;;
-timing | systems | long) run_profile "$@" ;;
+timing | systems | long | evidence) run_profile "$@" ;;
 docs) cargo_test --doc >"$scratch/output" 2>&1 || die "$(cat "$scratch/output")" ;;
 built) build_tests >/dev/null ;;
 list) list "${1:-all}" ;;

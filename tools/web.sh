@@ -3,7 +3,7 @@
 # lockfile. `install` only installs these.
 #
 # Only changes of the report's page need npm: its bundle is committed. Without npm or its packages
-# this prints what is skipped, and succeeds, except for `build`, which fails.
+# this prints what is skipped, and succeeds, except for `build` and `test`, which fail.
 set -eu
 cd "$(dirname "$0")/.."
 . tools/lib.sh
@@ -12,7 +12,7 @@ script=$1
 
 without() {
     say "web: $*, so \`npm run $script\` in web/ is skipped"
-    [ "$script" != build ] || exit 1
+    case $script in build | test) exit 1 ;; esac
     exit 0
 }
 

@@ -1,5 +1,5 @@
-//! Histories with known verdicts: our own, one claim per file, and those of other projects, if they
-//! exist next to this project.
+//! Histories with known verdicts, one claim per file. `make test-histories` checks those of other
+//! projects.
 
 use raftq_harness::check::{Budget, Verdict};
 use raftq_harness::workloads::judge;
@@ -44,30 +44,6 @@ fn our_own_histories_get_the_verdict_of_their_name() {
         seen += 1;
     }
     assert!(seen >= 40, "the fixtures are found ({seen})");
-}
-
-#[test]
-fn histories_of_others_get_their_known_verdicts() {
-    let beside = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/histories");
-    let directory = std::env::var_os("RAFTQ_HISTORIES").map_or(beside, PathBuf::from);
-    let Ok(expected) = fs::read_to_string(directory.join("expected.tsv")) else {
-        eprintln!(
-            "NOT TESTED: there are no histories at {}; they may not be part of the project. \
-             Set RAFTQ_HISTORIES to a directory with an expected.tsv",
-            directory.display()
-        );
-        return;
-    };
-    let mut wrong = Vec::new();
-    for line in expected.lines() {
-        let (name, known) = line.split_once('\t').expect("name and verdict");
-        let found = verdict(&directory.join(name));
-        if found != known.trim() {
-            wrong.push(format!("{name}: {found}, known as {known}"));
-        }
-    }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
-    assert_eq!(expected.lines().count(), 56);
 }
 
 #[test]

@@ -66,6 +66,7 @@ class Job(NamedTuple):
 
 class Result(NamedTuple):
     job: Job
+    began: float
     seconds: float
     has_passed: bool
 
@@ -152,7 +153,8 @@ def run(jobs: list[Job], at_once: int, path: str, captures: bool) -> list[Result
                 os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOWAIT)
                 for process in [process for process in running if process.poll() is not None]:
                     job, began, log = running.pop(process)
-                    results.append(Result(job, time.monotonic() - began, process.returncode == 0))
+                    seconds = time.monotonic() - began
+                    results.append(Result(job, began, seconds, process.returncode == 0))
                     if process.returncode != 0:
                         print(f"\n--- FAILED with exit code {process.returncode}: {job}")
                         print(log.read_text(errors="replace"), flush=True)
@@ -168,12 +170,15 @@ def count(jobs: list[Job]) -> int:
     return sum(len(job.tests) for job in jobs)
 
 
+def write_times(results: list[Result], path: Path) -> None:
+    """Writes the rows of times.py."""
+    boot = time.time() - time.monotonic()
+    rows = (f"{boot + began:.3f}\t{seconds:.3f}\t{job}\n" for job, began, seconds, _ in results)
+    path.write_text("".join(rows))
+
+
 def summarize(results: list[Result], seconds: float) -> int:
-    """Prints the slowest and the failed jobs, and returns the exit code."""
-    print("\nThe slowest, in seconds:")
-    slowest = sorted(results, key=lambda result: -result.seconds)
-    for result in slowest[: int(os.environ.get("SLOWEST", "10"))]:
-        print(f"{result.seconds:6.1f} {result.job}")
+    """Prints the failed jobs, and returns the exit code."""
     failed = [result.job for result in results if not result.has_passed]
     outcome = "these FAILED:" if failed else "all passed."
     print(f"\n{count([result.job for result in results])} tests ran in {seconds:.0f} s; {outcome}")
@@ -186,6 +191,7 @@ def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--workspace", type=Path, required=True, help="output of cargo metadata")
     parser.add_argument("--build", type=Path, required=True, help="cargo's JSON messages")
+    parser.add_argument("--times", type=Path, required=True, help="gets the time of each job")
     parser.add_argument("--plain-path", default=os.environ["PATH"], help="PATH of the plain tests")
     parser.add_argument("--path", default=os.environ["PATH"], help="PATH of the other tests")
     parser.add_argument("--rootless", action="store_true", help="leave out tests that need root")
@@ -216,6 +222,7 @@ def main() -> int:
     results = run(plain, BINARIES_AT_ONCE, args.plain_path, captures=not args.no_capture)
     print(f"Running {count(others)} tests that need root or other binaries", flush=True)
     results += run(others, TESTS_AT_ONCE, args.path, captures=not args.no_capture)
+    write_times(results, args.times)
     return summarize(results, time.monotonic() - began)
 
 
