@@ -20,6 +20,19 @@ pub(crate) fn show(value: &Value) -> String {
     }
 }
 
+/// A rule file for raftq. Maps are sorted here, so a script lists the `order` of its groups.
+pub(crate) fn rule_file(file: &Value) -> String {
+    let mut others = file.clone();
+    others.as_object_mut().expect("a map").remove("order");
+    let Some(groups) = file["groups"].as_object() else { return show(&others) };
+    let mut names: Vec<&String> = groups.keys().collect();
+    names.sort_by_key(|name| items(&file["order"]).iter().position(|listed| listed == *name));
+    let all: Vec<_> =
+        names.iter().map(|name| format!("{name}: {}", show(&groups[*name]))).collect();
+    others["groups"] = format!("{{ {} }}", all.join(", ")).into();
+    show(&others)
+}
+
 pub(crate) fn parse(mut text: &str) -> Value {
     value(&mut text)
 }

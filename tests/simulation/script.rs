@@ -203,5 +203,5 @@ pub(crate) fn compile_source(rules: Source) -> Result<Compiled, Report> {
 }
 
 pub(crate) fn compile(file: &Value) -> Result<Compiled, Report> {
-    compile_source(Source::new("rules", flow::show(file)))
+    compile_source(Source::new("rules", flow::rule_file(file)))
 }

@@ -19,6 +19,8 @@ pub(super) struct Mix {
     /// The chance of `--for`, and that of Ctrl-C.
     pub(super) limits: u32,
     pub(super) rules: usize,
+    /// Whether the rules name groups in place of nodes and roles.
+    pub(super) has_groups: bool,
     pub(super) inputs: Vec<Kind>,
     pub(super) edits: Vec<Edit>,
 }
@@ -37,6 +39,7 @@ pub(super) enum Edit {
     Renamed,
     Retimed,
     Changed,
+    Regrouped,
 }
 
 const SLOW: Kind = |it| Input::Slow(it.node(), it.pick(&[150, 700, 1_800, 3_300]));
@@ -57,9 +60,9 @@ const KINDS: [(u32, usize, Kind); 11] = [
 ];
 
 impl Mix {
-    /// Half of all seeds are about one subject.
+    /// Most seeds are about one subject.
     pub(super) fn draw(random: &mut Rng) -> Self {
-        use Edit::{Changed, Earlier, Emptied, Removed, Renamed, Retimed, Same};
+        use Edit::{Added, Changed, Earlier, Emptied, Regrouped, Removed, Renamed, Retimed, Same};
         let (mix, few) = (Self::of_anything(random), random.usize(1..3));
         let [load, switch, event]: [Kind; 3] =
             [Generator::load, Generator::switch, Generator::event];
@@ -94,6 +97,12 @@ impl Mix {
             4 => Self { events: 35, long: 50, limits: 0, rules: 2, inputs: vec![event], ..mix },
             // Timed faults that are late.
             5 => Self { faults: 80, events: 0, conditions: 0, long: 0, inputs: vec![SLOW], ..mix },
+            // Groups that loads add, remove, reorder and change.
+            6 => {
+                let edits = vec![Regrouped, Regrouped, Regrouped, Added, Changed, Earlier];
+                let inputs = vec![load, load, load, event];
+                Self { has_groups: true, conditions: 0, races: 0, rules: few, inputs, edits, ..mix }
+            }
             _ => mix,
         }
     }
@@ -114,6 +123,7 @@ impl Mix {
             races: pick(&[0, 0, 10, 50]),
             limits: 55,
             rules: pick(&[1, 1, 2, 2, 3, 3, 5]) as usize,
+            has_groups: false,
             inputs,
             edits,
         }

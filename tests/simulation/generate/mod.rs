@@ -1,5 +1,6 @@
 //! Turns a seed into a script.
 
+mod groups;
 mod mix;
 mod rules;
 mod schema;
@@ -161,7 +162,18 @@ impl Generator {
         };
         match self.pick(&edits) {
             Edit::Same => {}
-            Edit::Earlier => rules = items(&self.pick(&self.files.clone())["rules"]).to_vec(),
+            Edit::Earlier => {
+                let earlier = self.pick(&self.files.clone());
+                rules = items(&earlier["rules"]).to_vec();
+                if self.mix.has_groups {
+                    file["groups"] = earlier["groups"].clone();
+                    file["order"] = earlier["order"].clone();
+                }
+            }
+            Edit::Regrouped => {
+                self.regroup(&mut file);
+                rules = items(&file["rules"]).to_vec();
+            }
             Edit::Added => rules.insert(i, self.rule()),
             Edit::Emptied => rules.clear(),
             Edit::Removed => _ = rules.remove(i),

@@ -41,11 +41,13 @@ impl Generator {
         if self.chance(15) {
             file["phases"] = parse(self.pick(&PHASES));
         }
-        if self.chance(20) {
+        if self.mix.has_groups {
+            (0..self.random.u32(1..4)).for_each(|_| self.regroup(&mut file));
+        } else if self.chance(20) {
             file[self.pick(&["groups", "nodes"])] = parse("{ pair: [n2, n3] }");
         }
         self.files = vec![file.clone()];
-        let has_steps = self.mode != Mode::Exec && self.chance(15);
+        let has_steps = self.mode != Mode::Exec && !self.mix.has_groups && self.chance(15);
         let has_few = has_steps || self.mode == Mode::Exec;
         let count = if has_few { self.pick(&[0, 0, 1]) } else { self.mix.rules };
         file["rules"] = (0..count).map(|_| self.rule()).collect();
@@ -112,7 +114,9 @@ impl Generator {
 
     /// A rule as a test adds it.
     pub(super) fn single_rule(&mut self) -> Value {
+        let has_groups = std::mem::take(&mut self.mix.has_groups);
         let mut rule = self.rule();
+        self.mix.has_groups = has_groups;
         remove(&mut rule, &["at", "in", "every", "times"]);
         rule["name"] = self.name().into();
         if show(&rule).contains("pair") { self.single_rule() } else { rule }
@@ -157,7 +161,7 @@ impl Generator {
     }
 
     fn set(&mut self) -> Value {
-        parse(self.prefer(5, &SETS))
+        if self.mix.has_groups { self.group() } else { parse(self.prefer(5, &SETS)) }
     }
 
     fn action(&mut self, is_fault: bool) -> Value {
@@ -185,6 +189,8 @@ impl Generator {
         match self.random.u32(0..8) {
             0..=2 => rule["from"] = self.set(),
             3 => rule["to"] = self.set(),
+            // Two groups may be the same node.
+            4 if self.mix.has_groups => rule["from"] = self.set(),
             4 => (rule["from"], rule["to"]) = (self.set(), self.set()),
             5 | 6 => rule["between"] = json!([self.set(), "rest"]),
             _ => {}

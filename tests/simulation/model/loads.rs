@@ -1,7 +1,7 @@
 //! A load applies the difference between the rules in force and the file.
 
 use super::span::{Span, Truth};
-use super::spec::{Roles, Spec, is_allowed};
+use super::spec::{Group, Roles, Set, Spec, is_allowed};
 use super::{Activation, Model, Origin, Rule};
 use crate::flow::show;
 use crate::history::{NEVER, Sent};
@@ -48,6 +48,7 @@ impl Model<'_> {
             order.push(r);
         }
         self.files.push((when, order));
+        self.groups.push((when.lo, Group::all(file)));
     }
 
     /// Steps have to be over, and only the first file may bring a command.
@@ -228,7 +229,9 @@ impl Model<'_> {
         };
         let former: Vec<usize> = (0..self.rules.len()).filter(is_former).collect();
         let all = || former.iter().map(|r| &self.rules[*r]);
-        let is_same = all().all(|it| it.spec.written == spec.written && it.is_predictable());
+        // A group that was removed meanwhile is picked again.
+        let is_same = spec.group.is_none()
+            && all().all(|it| it.spec.written == spec.written && it.is_predictable());
         let has_started = all().any(|it| !it.activations.is_empty() || !it.is_predictable());
         // An event that has only armed a trigger has done nothing that could be repeated.
         let events = all().map(|it| it.events).max().filter(|_| has_started);
@@ -309,9 +312,12 @@ impl Model<'_> {
             let is_version = if new.has("name") || old.spec.has("name") {
                 Truth::of(new.name == old.name(), old.successor == Some(r))
             } else {
-                let are_fixed = [new, &old.spec]
-                    .iter()
-                    .all(|it| !it.has_roles() && !it.has("on") && !it.is_triggered());
+                let are_fixed = [new, &old.spec].iter().all(|spec| {
+                    !spec.has_roles()
+                        && !spec.has("on")
+                        && !spec.is_triggered()
+                        && !spec.has_random_groups
+                });
                 let share_node = !are_fixed || new.nodes(none)[0] & old.spec.nodes(none)[0] != 0;
                 Truth::of(
                     ends_node(new) && share_node,
@@ -349,7 +355,12 @@ impl Model<'_> {
 /// Whether two rules differ at most in their words, as `leader` and `minority` do.
 fn may_do_the_same(a: &Spec, b: &Spec) -> bool {
     let roles = Roles { leader: 1, current: 2, sender: 4, ..Roles::default() };
+    let has_group = a.group.is_some() || b.group.is_some();
+    let agree = |one: Vec<Set>, other: Vec<Set>| {
+        if has_group { one.iter().any(|set| other.contains(set)) } else { one == other }
+    };
     ["do", "where", "on"].iter().all(|key| a.written[key] == b.written[key])
         && a.needs_leader() == b.needs_leader()
-        && (a.links(roles), a.nodes(roles)) == (b.links(roles), b.nodes(roles))
+        && agree(a.links(roles), b.links(roles))
+        && agree(a.nodes(roles), b.nodes(roles))
 }

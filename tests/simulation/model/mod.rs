@@ -10,9 +10,11 @@
 //! switches.rs  `on`, `off`, `auto`, single rules      jobs.rs      what must be done to nodes
 //! loads.rs     other files                            ending.rs    when the run must end
 //! steps.rs     steps                                  result.rs    the gaps and the exit code
+//!                                                     groups.rs    the nodes of random groups
 //! ```
 
 mod ending;
+mod groups;
 mod jobs;
 mod loads;
 mod packets;
@@ -31,7 +33,7 @@ use crate::script::{Input, Mode, Ms, Script};
 use crate::vocabulary::{Harm, allows};
 use raftq_control::api::To;
 use span::{Span, Truth};
-use spec::{Roles, Set, Spec};
+use spec::{Group, Roles, Set, Spec};
 use std::rc::Rc;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -44,6 +46,8 @@ pub(crate) enum Property {
     Undo,
     /// Each packet meets the rules that are active, whatever is loaded or switched beside them.
     Packet,
+    /// A random group keeps its nodes.
+    Group,
     /// Each request gets one reply, which is a refusal only where the manual says so.
     Reply,
     EndsEarly,
@@ -69,6 +73,8 @@ struct Model<'a> {
     rules: Vec<Rule>,
     /// From each time on, the rules in the order of the file.
     files: Vec<(Span, Vec<usize>)>,
+    /// From each time on, the random groups.
+    groups: Vec<(Ms, Vec<Group>)>,
     steps: steps::Steps,
     /// For each job, whether an activation accounts for it.
     claimed: Vec<bool>,
@@ -169,6 +175,7 @@ impl<'a> Model<'a> {
             margin: history.margin,
             files: vec![(Span::at(-NEVER), (0..specs.len()).collect())],
             rules: specs.into_iter().map(|spec| Rule::new(spec, Origin::File, 0)).collect(),
+            groups: vec![(0, Group::all(&script.file))],
             steps: steps::Steps::default(),
             claimed: vec![false; history.jobs.len()],
             closing: Span::NEVER,
@@ -245,6 +252,7 @@ impl<'a> Model<'a> {
         self.check_end();
         self.check_jobs();
         self.check_packets();
+        self.check_groups();
         self.check_result();
         let counts = |(rule, it): &&(Option<usize>, Violation)| {
             rule.is_none_or(|r| it.at < self.closing.lo && !self.may_confuse(r, it.at))

@@ -29,6 +29,35 @@ pub(super) struct Spec {
     /// `for`.
     pub(super) length: Span,
     pub(super) follows_leader: bool,
+    /// The random group that it names. Scripts have at most one in a rule.
+    pub(super) group: Option<Group>,
+    /// Whether its file has a group that is picked from all nodes.
+    pub(super) has_random_groups: bool,
+}
+
+/// A group such as `random 2 followers`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Group {
+    pub(super) name: String,
+    size: u32,
+    pub(super) is_of_followers: bool,
+}
+
+impl Group {
+    /// The random groups of a file.
+    pub(super) fn all(file: &Value) -> Vec<Self> {
+        let group = |(name, definition): (&String, &Value)| {
+            let words = definition.as_str()?.strip_prefix("random ")?;
+            let (size, is_of_followers) = (words[..1].parse().ok()?, words.ends_with("followers"));
+            Some(Self { name: name.clone(), size, is_of_followers })
+        };
+        file["groups"].as_object().into_iter().flatten().filter_map(group).collect()
+    }
+
+    /// All sets of its size. A follower stays in its group when it is elected.
+    pub(super) fn choices(&self) -> Vec<Set> {
+        (1..=ALL).filter(|nodes| nodes.count_ones() == self.size).collect()
+    }
 }
 
 /// The nodes that each word may mean.
@@ -41,6 +70,8 @@ pub(super) struct Roles {
     pub(super) receiver: Set,
     /// The only name that scripts use in `let`.
     pub(super) old: Set,
+    /// The nodes of the rule's random group; 0 if they are not known.
+    pub(super) group: Set,
 }
 
 /// Whether a mode allows what a rule or a step does.
@@ -72,12 +103,17 @@ pub(super) fn members(set: Set) -> impl Iterator<Item = usize> {
 impl Spec {
     /// The rules of a file; `None` if it has errors.
     pub(super) fn all(file: &Value) -> Option<Vec<Rc<Self>>> {
-        let table = compile(file).ok()?.table;
+        let (table, groups) = (compile(file).ok()?.table, Group::all(file));
         let spec = |(i, written): (usize, &Value)| {
             let name = written["name"].as_str().map_or(format!("rule {}", i + 1), str::to_owned);
             let rule = table.rules.iter().find(|it| it.name == name).map(|it| it.window);
             let fault = table.faults.iter().find(|it| it.name == name).map(|it| it.window);
-            Rc::new(Self::new(written, name, rule.or(fault).expect("the table has the rule")))
+            let window = rule.or(fault).expect("the table has the rule");
+            let mut spec = Self::new(&with_fixed_groups(written, &file["groups"]), name, window);
+            spec.has_random_groups = groups.iter().any(|group| !group.is_of_followers);
+            spec.group = groups.iter().find(|group| spec.what.contains(&group.name)).cloned();
+            spec.what.extend(spec.group.iter().map(|group| format!(" {group:?}")));
+            Rc::new(spec)
         };
         Some(items(&file["rules"]).iter().enumerate().map(spec).collect())
     }
@@ -94,7 +130,19 @@ impl Spec {
         assert!(effect.is_some() || fault.is_some(), "`{action}` is not in the vocabulary");
         let (selects, follows_leader) = (selects(&written["where"]), what.contains("current"));
         let written = written.clone();
-        Self { written, name, what, effect, fault, selects, window, length, follows_leader }
+        Self {
+            written,
+            name,
+            what,
+            effect,
+            fault,
+            selects,
+            window,
+            length,
+            follows_leader,
+            group: None,
+            has_random_groups: false,
+        }
     }
 
     pub(super) fn has(&self, key: &str) -> bool {
@@ -126,6 +174,7 @@ impl Spec {
         let sides = ["node", "from", "to", "between"].map(|key| show(&self.written[key])).concat();
         let sides = sides.replace("leader: current", "");
         ["leader", "follower", "minority", "majority"].iter().any(|word| sides.contains(word))
+            || self.group.as_ref().is_some_and(|group| group.is_of_followers)
     }
 
     /// Whether it is a rule on packets whose links are known beforehand. Nothing can delay it.
@@ -206,8 +255,9 @@ impl Spec {
         };
         let mut all = Vec::new();
         for leader in one_of(roles.leader) {
-            for from in sets(from, leader, roles) {
-                let to = if to == "rest" { vec![ALL & !from] } else { sets(to, leader, roles) };
+            for from in self.sets(from, leader, roles) {
+                let to =
+                    if to == "rest" { vec![ALL & !from] } else { self.sets(to, leader, roles) };
                 all.extend(to.into_iter().map(|to| links(from, to)));
             }
         }
@@ -218,9 +268,32 @@ impl Spec {
 
     /// All sets of nodes that it may get.
     pub(super) fn nodes(&self, roles: Roles) -> Vec<Set> {
-        let of = |leader| sets(&self.written["node"], leader, roles);
+        let of = |leader| self.sets(&self.written["node"], leader, roles);
         let named = one_of(roles.leader).into_iter().flat_map(of);
         if self.has("node") { named.collect() } else { one_of(roles.sender) }
+    }
+
+    fn sets(&self, written: &Value, leader: Set, roles: Roles) -> Vec<Set> {
+        match self.group.as_ref().filter(|group| *written == group.name) {
+            Some(group) if roles.group == 0 => group.choices(),
+            Some(_) => vec![roles.group],
+            None => sets(written, leader, roles),
+        }
+    }
+}
+
+/// Replaces the name of each group that is not random by its definition.
+fn with_fixed_groups(written: &Value, groups: &Value) -> Value {
+    let replaced = |part: &Value| with_fixed_groups(part, groups);
+    match written {
+        Value::Object(map) => map.iter().map(|(key, part)| (key.clone(), replaced(part))).collect(),
+        Value::Array(parts) => parts.iter().map(replaced).collect(),
+        Value::String(name) => groups
+            .get(name)
+            .filter(|group| !show(group).contains("random"))
+            .unwrap_or(written)
+            .clone(),
+        _ => written.clone(),
     }
 }
 

@@ -294,6 +294,7 @@ impl Model<'_> {
             );
             self.rules[r].falls_short(truth, "was late");
         }
+        self.check_victims(r, &jobs);
         let length = if self.is_instant(&spec) { Span::at(0) } else { it.length };
         if it.end == Span::at(spec.until()) {
             it.end = it.end + Span::new(done.lo - ordered, done.hi - ordered + self.margin);

@@ -122,7 +122,8 @@ fn run(script: &Script) -> (History, String) {
     let mut args = vec!["--json", "--allow-process-faults"];
     args.extend(lasts.iter().flat_map(|lasts| ["--for", lasts]));
     let cluster = net.cluster() + "  max_rate: 100\n" + PROTOCOL;
-    let mut raftq = Raftq::start_with(&cluster, Vec::new(), None, &flow::show(&script.file), &args);
+    let mut raftq =
+        Raftq::start_with(&cluster, Vec::new(), None, &flow::rule_file(&script.file), &args);
     raftq.await_line("attached to ");
     let socket = socket(&raftq);
     let (error, start) = (0..5).filter_map(|_| find_start(&socket)).min().expect("it responds");
@@ -138,7 +139,7 @@ fn run(script: &Script) -> (History, String) {
         let mut sent = Sent { at: now(), input: input.clone(), replies: Vec::new() };
         match input {
             Input::Elect(node) => elect(directory.path(), term, *node),
-            Input::Hangup(file) => raftq.offer(&flow::show(file)),
+            Input::Hangup(file) => raftq.offer(&flow::rule_file(file)),
             Input::Interrupt => raftq.process().signal(Signal::SIGINT).expect("it runs"),
             _ => sent.replies.extend(request(&socket, input).map(|(is_ok, text)| Reply {
                 at: now(),
@@ -216,7 +217,7 @@ fn request(socket: &Path, input: &Input) -> Option<(bool, String)> {
         Input::Switch(to, name, Some(lasts)) => {
             ("POST", rule(name), json!({ "switch": to, "for": time(*lasts) }).to_string())
         }
-        Input::Load(file) => ("PUT", "/v1/rules".into(), flow::show(file)),
+        Input::Load(file) => ("PUT", "/v1/rules".into(), flow::rule_file(file)),
         Input::Add(rule) => ("POST", "/v1/rules".into(), rule.to_string()),
         Input::Remove(name) => ("DELETE", rule(name), String::new()),
         _ => ("GET", "/v1/status".into(), String::new()),

@@ -188,7 +188,7 @@ impl World {
             Input::Switch(to, name, lasts) => {
                 call(Command::Switch(name, Switch { to, lasts: lasts.map(nanos) }));
             }
-            Input::Load(file) => call(Command::Load("rules".into(), flow::show(&file))),
+            Input::Load(file) => call(Command::Load("rules".into(), flow::rule_file(&file))),
             Input::Add(rule) => {
                 let fields = rule.as_object().expect("a rule").clone();
                 call(Command::Add(Created { fields, is_held: false }));
