@@ -387,8 +387,10 @@ fn perform(
         },
         lasts: args.target.lasts,
         quiet: args.quiet,
-        reload: Box::new(|| args.compile(read()?)),
-        load: Box::new(|rules| args.compile(Inputs { rules, ..inputs.clone() })),
+        reload: Box::new(|earlier_groups| args.compile(Inputs { earlier_groups, ..read()? })),
+        load: Box::new(|rules, earlier_groups| {
+            args.compile(Inputs { rules, earlier_groups, ..inputs.clone() })
+        }),
         listen: args.listen.listen(),
         host,
         record: session.as_ref().map(Session::recorder),

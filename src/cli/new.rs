@@ -329,6 +329,7 @@ mod tests {
             sets: Vec::new(),
             seed: None,
             knows_leader: false,
+            earlier_groups: [].into(),
             locator: None,
         };
         let compiled = inputs.compile().unwrap_or_else(|report| panic!("{}", report.render(false)));

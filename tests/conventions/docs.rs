@@ -94,6 +94,7 @@ fn rules_and_scenarios_are_accepted() {
             let some = "rules: [{ name: some, do: { delay: 1ms } }]";
             let has_cluster = has("cluster:");
             let inputs = Inputs {
+                earlier_groups: [].into(),
                 locator: None,
                 rules: Source::new("example", if has("rules:") { block } else { some }),
                 cluster: match (has_cluster, has("rules:")) {

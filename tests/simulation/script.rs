@@ -10,7 +10,7 @@
 
 use crate::flow;
 use raftq_control::api::To;
-use raftq_core::rules::{Compiled, Inputs, Report, Source};
+use raftq_core::rules::{Compiled, Inputs, RandomGroups, Report, Source};
 use serde_json::Value;
 use std::fmt;
 
@@ -198,10 +198,14 @@ pub(crate) fn parse_time(text: &str) -> Ms {
 }
 
 /// Compiles rules for the simulated cluster.
-pub(crate) fn compile_source(rules: Source) -> Result<Compiled, Report> {
-    Inputs { cluster: Some(Source::new("cluster", CLUSTER)), ..Inputs::of(rules) }.compile()
+pub(crate) fn compile_source(
+    rules: Source,
+    earlier_groups: RandomGroups,
+) -> Result<Compiled, Report> {
+    Inputs { cluster: Some(Source::new("cluster", CLUSTER)), earlier_groups, ..Inputs::of(rules) }
+        .compile()
 }
 
 pub(crate) fn compile(file: &Value) -> Result<Compiled, Report> {
-    compile_source(Source::new("rules", flow::rule_file(file)))
+    compile_source(Source::new("rules", flow::rule_file(file)), RandomGroups::new())
 }

@@ -45,7 +45,7 @@ use raftq_attach::attached::Attached;
 use raftq_common::Error;
 use raftq_common::time::Nanos;
 use raftq_controller::{Mode, Reach, Setup, end_of};
-use raftq_core::rules::{Compiled, Report as RuleReport, Source, Table};
+use raftq_core::rules::{Compiled, RandomGroups, Report as RuleReport, Source, Table};
 use raftq_kernel::control_socket::listener::{ControlListener, Listen};
 use raftq_kernel::terminal::color::Line;
 use raftq_nemesis::{Happened, Hosted, Nemesis};
@@ -68,10 +68,12 @@ pub struct Run<'a> {
     pub lasts: Option<Nanos>,
     /// Whether only warnings are printed.
     pub quiet: bool,
-    /// Reads the rules again.
-    pub reload: Box<dyn Fn() -> Result<Compiled, RuleReport> + 'a>,
+    /// Reads the rules again. The argument is for [`Inputs::earlier_groups`].
+    ///
+    /// [`Inputs::earlier_groups`]: raftq_core::rules::Inputs::earlier_groups
+    pub reload: Box<dyn Fn(RandomGroups) -> Result<Compiled, RuleReport> + 'a>,
     /// Compiles other rules for the same cluster.
-    pub load: Box<dyn Fn(Source) -> Result<Compiled, RuleReport> + 'a>,
+    pub load: Box<dyn Fn(Source, RandomGroups) -> Result<Compiled, RuleReport> + 'a>,
     /// A loopback address at which the API is served, in addition to the control socket.
     pub listen: Option<Listen>,
     /// The cluster itself, if raftq may ask it for its leader and act on its processes.

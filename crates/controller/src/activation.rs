@@ -103,7 +103,7 @@ pub(super) struct Binding {
     pub(super) leader: Option<Leader>,
     /// The number that has selected its random nodes.
     pub(super) choice: u64,
-    /// Its links and actions, unless they are those of the file.
+    /// Its links and nodes, unless they are those of the file.
     pub(super) bound: Option<Bound>,
     /// Its sides, if it follows the leader and is switched on without its event.
     pub(super) sides: Option<OpenSides>,

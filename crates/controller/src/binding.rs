@@ -48,19 +48,32 @@ impl Controller {
             binding.nodes = nodes.iter().fold(0, |bits, node| bits | 1 << node.0);
             return Ok(binding);
         };
+        let mut sides = rule.sides.clone();
+        if let Some((OpenSides { from, to, .. }, leader)) = sides.as_mut().zip(node) {
+            *from = self.draws.drawn(from, leader, &self.file);
+            *to = self.draws.drawn(to, leader, &self.file);
+        }
         if rule.words.is_some() {
             binding.bound = Some(rule.bind(leads, choice, &self.file, &mut self.draws));
-        } else if let Some(sides) = rule.sides.as_ref().filter(|sides| !sides.follows()) {
+        } else if let Some(sides) = sides.as_ref().filter(|sides| !sides.follows()) {
             // It is switched on without its event.
             let meant = ResolvedSides { current: node, ..self.file.roles(node, choice) };
             let links = Some(links(sides, &meant, all)).filter(|links| !links.is_empty());
             let links = links.ok_or_else(unknown)?;
-            binding.bound = Some(Bound { links, actions: rule.actions.clone() });
-        } else if let Some(sides) = rule.sides.as_ref().filter(|_| rule.on.is_some()) {
+            binding.bound = Some(Bound { links, victims: None });
+        } else if let Some(sides) = sides.as_ref().filter(|_| rule.on.is_some()) {
             let meant = self.file.roles(node, choice);
             binding.sides = Some(bind_fixed_roles(sides, &meant, all).ok_or_else(unknown)?);
         }
         Ok(binding)
+    }
+
+    /// An event has started a rule while this node led. Its groups keep the nodes that they got.
+    pub(super) fn keep_groups(&mut self, id: RuleId, leader: NodeId) {
+        let sides = self.records[id].spec.rule.iter().flat_map(|rule| &rule.sides);
+        for set in sides.flat_map(|sides| [&sides.from, &sides.to, &sides.node]) {
+            self.draws.draw(set, leader, &self.file);
+        }
     }
 
     /// Reports the links of a rule with roles.

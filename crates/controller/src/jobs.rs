@@ -31,8 +31,8 @@ impl Controller {
 
     /// Has the fault of an activation done to its nodes, or undone.
     pub(super) fn order_jobs(&mut self, id: RuleId, serial: u32, undo: bool) {
+        let name = self.name_for_nodes(id);
         let record = &mut self.records[id];
-        let name = record.spec.name.clone();
         let activation = record.activation(serial);
         let has_end = activation.cause == Cause::Step || activation.is_finite();
         let rule = activation.injected_as.get_or_insert(name).clone();
@@ -60,6 +60,17 @@ impl Controller {
         }
         self.jobs.extend(jobs.iter().cloned());
         self.effects.push(Effect::Jobs(jobs));
+    }
+
+    /// The name of a rule, with a number if a fault that a load has renamed is still known by it.
+    fn name_for_nodes(&self, id: RuleId) -> String {
+        let own = self.records[id].name();
+        let others = self.records.slots.iter().filter(|other| **other != id);
+        let faults = others.flat_map(|other| self.records[*other].faults());
+        let used: Vec<&String> = faults.filter_map(|fault| fault.injected_as.as_ref()).collect();
+        let numbered = (2..used.len() + 2).map(|number| format!("{own} ({number})"));
+        let mut names = std::iter::once(own.to_owned()).chain(numbered);
+        names.find(|name| !used.contains(&name)).expect("there are enough numbers")
     }
 
     pub(super) fn job_done(&mut self, job: &Job, result: JobResult, loss: Option<String>) {

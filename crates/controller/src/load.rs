@@ -28,6 +28,7 @@ impl Controller {
         let (learners, absent_voters) =
             (self.file.learners | table.learners, self.file.absent_voters);
         self.file = Arc::new(Table { learners, absent_voters, ..table::without_rules(table) });
+        self.draws.keep_only(&table.random_groups);
         let (former, mut passed) = (std::mem::take(&mut self.records.listed), Vec::new());
         for (spec, found) in specs.into_iter().zip(matches) {
             let (id, remark) = self.load_rule(spec, found);

@@ -6,7 +6,7 @@ use raftq_core::rules::Table;
 use raftq_core::rules::host_faults::HostFault;
 use raftq_core::rules::table::{
     Action, DistTable, Distribution, Draws, Event, Fault, Filter, Hold, On, OpenSet, OpenSides,
-    Pattern, ProcessAction, Rule, Until, Window,
+    Pattern, ProcessAction, RoleWord, Rule, Until, Window,
 };
 use std::hash::{Hash, Hasher};
 
@@ -23,7 +23,7 @@ pub(super) struct Spec {
     /// The range of its first start, if the file has `at` or `in`.
     pub(super) stated_start: Option<(Nanos, Nanos)>,
     pub(super) seed: u64,
-    /// Whether its file has a group that an edit elsewhere may give other nodes.
+    /// Whether its file has a group that is picked from all nodes, so that they look like names.
     pub(super) has_random_groups: bool,
     pub(super) is_optional: bool,
     pub(super) is_of_step: bool,
@@ -112,7 +112,10 @@ impl Spec {
             distributions: Vec::new(),
             stated_start: table.stated_starts.get(name).copied(),
             seed: table.seed,
-            has_random_groups: table.has_random_groups,
+            has_random_groups: table
+                .random_groups
+                .values()
+                .any(|group| matches!(group.word, RoleWord::Random(_))),
             is_optional: is_optional || (is_of_step && table.steps.are_optional),
             is_of_step,
         }

@@ -8,8 +8,9 @@ use super::activation::Activation;
 use super::record::{Presence, Record, Records, RuleId};
 use super::{Controller, Effect};
 use raftq_common::time::Nanos;
-use raftq_core::rules::Table;
+use raftq_core::rules::table::binding::Draws;
 use raftq_core::rules::table::{Action, Fault, On, OpenSet, OpenSides, Rule, Window};
+use raftq_core::rules::{RandomGroups, Table};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -20,6 +21,8 @@ pub(super) struct Tables {
     pub(super) adopted: u64,
     /// Whether the records have changed since the last one was made.
     pub(super) is_outdated: bool,
+    /// How many groups had their nodes by then.
+    drawn: usize,
 }
 
 /// A table, and where each of its rules comes from.
@@ -38,8 +41,8 @@ pub(super) struct Entry {
 
 impl Tables {
     pub(super) fn new(file: &Table, records: &Records) -> Self {
-        let in_force = build(file, records);
-        Self { in_force, ordered: VecDeque::new(), adopted: 0, is_outdated: false }
+        let in_force = build(file, records, &Draws::default());
+        Self { in_force, ordered: VecDeque::new(), adopted: 0, is_outdated: false, drawn: 0 }
     }
 
     /// Whether the table in force is that of the records.
@@ -60,10 +63,20 @@ impl Controller {
         &self.tables.in_force.table
     }
 
+    /// The random groups of the last file, with which further rules have to be compiled.
+    #[must_use]
+    pub fn random_groups(&self) -> &RandomGroups {
+        &self.file.random_groups
+    }
+
     /// Orders another table, if the records have changed.
     pub(super) fn send_table(&mut self) {
+        // The engine binds the rules that have an event, so it needs the nodes of their groups.
+        if std::mem::replace(&mut self.tables.drawn, self.draws.count()) != self.draws.count() {
+            self.tables.is_outdated |= self.records.visible().any(|rule| rule.spec.on().is_some());
+        }
         if std::mem::take(&mut self.tables.is_outdated) {
-            let version = build(&self.file, &self.records);
+            let version = build(&self.file, &self.records, &self.draws);
             self.effects.push(Effect::Adopt(Arc::clone(&version.table)));
             self.tables.ordered.push_back(version);
         }
@@ -75,11 +88,16 @@ pub(super) fn without_rules(table: &Table) -> Table {
     Table { rules, faults, patterns, stated_starts, ..table.clone() }
 }
 
-fn build(file: &Table, records: &Records) -> Version {
+fn build(file: &Table, records: &Records, draws: &Draws) -> Version {
     let (mut table, mut entries) = (file.clone(), Vec::new());
     for &id in &records.listed {
         let record = &records[id];
         let Some(mut rule) = rule_of(record, file) else { continue };
+        if let Some(OpenSides { from, to, node, .. }) = &mut rule.sides {
+            for set in [from, to, node] {
+                draws.fill_in(set);
+            }
+        }
         let pattern = record.spec.pattern.as_ref().filter(|_| record.presence == Presence::Listed);
         rule.filter.narrow.pattern = pattern.and_then(|pattern| {
             if !table.patterns.contains(pattern) {
@@ -129,8 +147,7 @@ fn place(rule: &mut Rule, activation: &Activation, file: &Table) {
     }
     let Some(binding) = &activation.binding else { return };
     if let Some(bound) = &binding.bound {
-        rule.links.clone_from(&bound.links);
-        rule.actions.clone_from(&bound.actions);
+        bound.apply_to(rule);
         rule.sides.take_if(|sides| !sides.follows());
     }
     if binding.sides.is_some() {

@@ -155,13 +155,13 @@ impl RunState<'_> {
             options: self.attach_options(),
             lasts: self.run.scenario.lasts,
             quiet: self.run.quiet,
-            reload: Box::new(|| {
-                let mut compiled = scenario.compile(&yaml)?;
+            reload: Box::new(|groups| {
+                let mut compiled = scenario.compile_after(&yaml, groups)?;
                 self.run.leave_out(&mut compiled.table);
                 Ok(compiled)
             }),
-            load: Box::new(|rules| {
-                let mut compiled = scenario.compile_other(rules, &yaml)?;
+            load: Box::new(|rules, groups| {
+                let mut compiled = scenario.compile_other(rules, &yaml, groups)?;
                 check_offered(&compiled.table, &self.run.adapter).map_err(|why| {
                     let help = "leave the rule out, or mark it `optional: true`";
                     Report::without_place(vec![Diagnostic::error(why).help(help)])

@@ -411,6 +411,7 @@ mod tests {
             sets: Vec::new(),
             knows_leader: false,
             seed: Some(7),
+            earlier_groups: [].into(),
             locator: None,
         };
         let compiled = inputs.compile().unwrap_or_else(|report| panic!("{}", report.render(false)));

@@ -25,7 +25,9 @@ use raftq_common::time::Nanos;
 use raftq_core::packet::Endpoint;
 use raftq_core::rules::table::{CLIENTS, Fault, Node, Place, ProcessAction, Window};
 use raftq_core::rules::values::scalar;
-use raftq_core::rules::{Clients, Compiled, Inputs, Probe, Report, SetArg, Source, Table};
+use raftq_core::rules::{
+    Clients, Compiled, Inputs, Probe, RandomGroups, Report, SetArg, Source, Table,
+};
 use raftq_core::wire::{Protocol, protocols};
 use raftq_core::yaml::diagnostic::{Diagnostic, FileId, Sink, Span};
 use raftq_core::yaml::document;
@@ -440,23 +442,33 @@ impl Scenario {
 
     /// Compiles the rules for a cluster, given as the text of a cluster file.
     pub fn compile(&self, cluster: &str) -> Result<Compiled, Report> {
+        self.compile_after(cluster, RandomGroups::new())
+    }
+
+    /// Compiles the rules to replace those that have these random groups.
+    pub fn compile_after(&self, cluster: &str, groups: RandomGroups) -> Result<Compiled, Report> {
         match &self.rules {
             RulesAt::File(path) => {
                 let rules = self.rule_file.clone().map_or_else(|| read(path), Ok)?;
-                self.compile_other(rules, cluster)
+                self.compile_other(rules, cluster, groups)
             }
             RulesAt::Here => {
-                self.inputs(self.source.clone(), cluster).compile_scenario(&self.clients)
+                self.inputs(self.source.clone(), cluster, groups).compile_scenario(&self.clients)
             }
         }
     }
 
     /// Compiles the rules of another file for such a cluster.
-    pub fn compile_other(&self, rules: Source, cluster: &str) -> Result<Compiled, Report> {
-        self.inputs(rules, cluster).compile_with_clients(&self.clients)
+    pub fn compile_other(
+        &self,
+        rules: Source,
+        cluster: &str,
+        groups: RandomGroups,
+    ) -> Result<Compiled, Report> {
+        self.inputs(rules, cluster, groups).compile_with_clients(&self.clients)
     }
 
-    fn inputs(&self, rules: Source, cluster: &str) -> Inputs {
+    fn inputs(&self, rules: Source, cluster: &str, earlier_groups: RandomGroups) -> Inputs {
         let group = self.group.as_deref().map(Value::from);
         let group = group.map_or(String::new(), |group| format!("  group: {group}\n"));
         let optional = (!self.optional.is_empty()).then(|| Value::from(self.optional.clone()));
@@ -469,6 +481,7 @@ impl Scenario {
             sets: self.sets.clone(),
             knows_leader: true,
             seed: Some(self.seed),
+            earlier_groups,
             locator: None,
         }
     }

@@ -1,6 +1,6 @@
 //! Checks that the generator knows all keys, actions and events of `rules/schema.json`.
 
-use crate::flow::{items, parse};
+use crate::flow::{items, parse, rule_file};
 use crate::vocabulary::{CLIENT_EVENTS, CLUSTER_EVENTS, CONDITIONS, NODE_ACTIONS, PACKET_ACTIONS};
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -27,7 +27,8 @@ fn used(value: &Value) -> BTreeSet<String> {
 fn the_generator_knows_the_whole_schema() {
     let schema: Value =
         serde_json::from_str(include_str!("../../../rules/schema.json")).expect("JSON");
-    let files: Vec<Value> = (0..1_000).map(|seed| super::script(seed).file).collect();
+    let file = |seed| parse(&rule_file(&super::script(seed).file));
+    let files: Vec<Value> = (0..1_000).map(file).collect();
     let under = |key: &str| files.iter().map(|file| file[key].clone()).collect::<Value>();
     let actions = PACKET_ACTIONS.iter().map(|it| it.0).chain(NODE_ACTIONS.iter().map(|it| it.0));
     let of = |name: &str| &schema["definitions"][name];

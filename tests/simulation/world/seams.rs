@@ -2,8 +2,9 @@
 
 use super::datapath::Datapath;
 use super::{START, World};
+use crate::flow;
 use crate::history::{History, nanos};
-use crate::script::{Mode, Ms, Script, compile, compile_source};
+use crate::script::{Mode, Ms, Script, compile_source};
 use raftq_attach::attached::Attached;
 use raftq_attach::{Options, QueueKind};
 use raftq_common::time::Nanos;
@@ -16,7 +17,7 @@ use raftq_control::status::Status;
 use raftq_control::{Progress, Run};
 use raftq_controller::Reach;
 use raftq_controller::job::{Job, JobResult};
-use raftq_core::rules::Table;
+use raftq_core::rules::{Source, Table};
 use raftq_datapath::mailbox::{Inbox, post};
 use raftq_kernel::control_socket::listener::ControlListener;
 use raftq_kernel::process::signals::SignalRequest;
@@ -68,7 +69,9 @@ pub(crate) fn run(script: &Script, table: Table) -> History {
         options: OPTIONS,
         lasts: script.lasts.map(nanos),
         quiet: true,
-        reload: Box::new(|| compile(&world.lock().file)),
+        reload: Box::new(|groups| {
+            compile_source(Source::new("rules", flow::rule_file(&world.lock().file)), groups)
+        }),
         load: Box::new(compile_source),
         listen: None,
         host: Some(world.hosted(script.mode)),

@@ -134,7 +134,9 @@ impl Requests {
             }
             Command::Load(name, text) => {
                 // raftq runs as root, and would read files for any user who may call the API.
-                let compiled = match (cx.run.load)(Source::new(&name, text).without_files()) {
+                let source = Source::new(&name, text).without_files();
+                let compiled = match (cx.run.load)(source, rules.controller.random_groups().clone())
+                {
                     Ok(compiled) => compiled,
                     Err(report) => return Some(invalid(&report)),
                 };
@@ -225,7 +227,7 @@ impl Requests {
 
     /// SIGHUP: reads the rule file again.
     fn reload(&mut self, cx: &mut Context<'_>, rules: &mut ActiveRules<'_>) {
-        let why = match (cx.run.reload)() {
+        let why = match (cx.run.reload)(rules.controller.random_groups().clone()) {
             Ok(compiled) => {
                 if !compiled.warnings.is_empty() {
                     cx.status.show(&compiled.warnings.render(status::color()));

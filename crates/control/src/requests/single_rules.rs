@@ -96,7 +96,8 @@ impl SingleRules {
             rule.insert("at".into(), "switch".into());
         }
         let text = format!("rules:\n  - {}\n{}", json!(rule), cluster_of(&cx.attached.table));
-        let compiled = (cx.run.load)(Source::new("the rule", text).without_files());
+        let source = Source::new("the rule", text).without_files();
+        let compiled = (cx.run.load)(source, rules.controller.random_groups().clone());
         let table = compiled.map_err(|report| invalid(&report))?.table;
         rules.admit(cx, &table).map_err(|error| refused(&error))?;
         let name = table.rules.first().map_or_else(|| &table.faults[0].name, |it| &it.name).clone();

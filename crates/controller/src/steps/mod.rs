@@ -195,7 +195,7 @@ impl Controller {
     }
 
     fn begin_step(&mut self, file: &Table) {
-        let (index, step) = (self.steps.next, &file.steps.all[self.steps.next]);
+        let (index, step) = (self.steps.next, &self.with_groups(&file.steps.all[self.steps.next]));
         self.steps.next += 1;
         step.ends.iter().for_each(|ended| self.end_step(*ended, file));
         let mut taken = 0;
@@ -216,6 +216,15 @@ impl Controller {
         self.steps.open.extend(step.act.as_ref().map(|_| index));
         self.steps.has_removed &= step.wait != Some(Wait::Healed);
         self.begin_waiting(index, step);
+    }
+
+    /// A step with the nodes of its random groups.
+    fn with_groups(&mut self, step: &Step) -> Step {
+        let mut step = step.clone();
+        if let Some(leader) = self.steps.leader {
+            step.sets_mut().for_each(|set| *set = self.draws.drawn(set, leader, &self.file));
+        }
+        step
     }
 
     /// Returns false if there is nothing to act on.
@@ -244,8 +253,7 @@ impl Controller {
     /// Activates the rule of a step, or its breakpoint.
     fn begin_rule(&mut self, rule: usize, links: Vec<LinkId>, event: Option<Event>) {
         let id = self.steps.rules[rule];
-        let actions = self.records[id].spec.rule.as_ref().map(|it| it.actions.clone());
-        let bound = actions.map(|actions| Bound { links, actions });
+        let bound = Some(Bound { links, victims: None });
         let binding = Binding { bound, event, ..Binding::default() };
         self.start(id, Cause::Step, Plan::new(self.t, None), binding);
     }

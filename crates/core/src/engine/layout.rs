@@ -15,7 +15,7 @@ use super::counters::RuleTally;
 use super::memory::Cells;
 use super::random::rule_key;
 use super::rare_state::{Special, held_by};
-use crate::packet::{LinkId, Proto};
+use crate::packet::{LinkId, NodeId, Proto};
 use crate::rules::table::{
     Action, Dropped, Event, FlowAge, Hold, Needs, OpenSides, ResolvedSides, Rule, State, Table,
     Trigger, Until, Window,
@@ -159,6 +159,9 @@ pub struct Edge {
     /// Whether it has become active but matches nothing yet: it follows the leader, and no leader
     /// is known.
     pub leaderless: bool,
+    /// The leader at the event that has made it active.
+    #[serde(default)]
+    pub leader: Option<NodeId>,
     /// Whether another table has caused it.
     #[serde(default)]
     pub by_adoption: bool,
@@ -512,7 +515,9 @@ impl Step {
         if let Some(special) = &mut self.special {
             special.begin();
         }
-        Edge { rule, at: t, active: true, leaderless: self.is_leaderless(), ..Edge::default() }
+        let leader = self.special.as_ref().and_then(|special| special.planned?.meant.leader);
+        let leaderless = self.is_leaderless();
+        Edge { rule, at: t, active: true, leaderless, leader, ..Edge::default() }
     }
 
     fn gate(&self, rule: u16) -> Gate {

@@ -44,7 +44,7 @@ pub use model::random::{TABLE_SCALE, scaled};
 pub use output::json::table_json;
 pub use output::matrix::{deeds, open_sides};
 pub use output::text::matrix;
-pub use table::Table;
+pub use table::{RandomGroups, Table};
 pub use values::At;
 
 use crate::time::Nanos;
@@ -81,6 +81,8 @@ pub struct Inputs {
     pub knows_leader: bool,
     /// A seed that replaces the file's.
     pub seed: Option<u64>,
+    /// The random groups of the rules that these replace. An unchanged one keeps its nodes.
+    pub earlier_groups: RandomGroups,
     /// Finds the nodes that are given by name. Without it they are errors.
     pub locator: Option<Arc<dyn Locator>>,
 }
@@ -89,8 +91,16 @@ impl Inputs {
     /// A rule file alone.
     #[must_use]
     pub fn of(rules: Source) -> Self {
-        let sets = Vec::new();
-        Self { rules, cluster: None, sets, knows_leader: false, seed: None, locator: None }
+        let (sets, earlier_groups) = Default::default();
+        Self {
+            rules,
+            cluster: None,
+            sets,
+            knows_leader: false,
+            seed: None,
+            earlier_groups,
+            locator: None,
+        }
     }
 
     /// Reads the files. The report names each that cannot be read.
@@ -144,7 +154,16 @@ impl Inputs {
                 let load = |path: &str| load::dist(&self.rules, path);
                 let (knows_leader, seed) = (self.knows_leader, self.seed);
                 let (sets, locator) = (&self.sets, self.locator.as_deref());
-                let given = Given { sets, knows_leader, seed, load: &load, clients, locator };
+                let earlier_groups = &self.earlier_groups;
+                let given = Given {
+                    sets,
+                    knows_leader,
+                    seed,
+                    earlier_groups,
+                    load: &load,
+                    clients,
+                    locator,
+                };
                 compile::table(file, cluster, &given, &mut sink)
             }
             _ => None,

@@ -237,7 +237,7 @@ fn table(nodes: u16, seed: u64, six: bool, mut rules: Vec<Rule>) -> Table {
         faults: raftq_testkit_core::engine::words::faults(),
         distributions: Vec::new(),
         stated_starts: [].into(),
-        has_random_groups: false,
+        random_groups: [].into(),
         phases: Vec::new(),
         probe: None,
         steps: raftq_core::rules::table::steps::Steps::default(),

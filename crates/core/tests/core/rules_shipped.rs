@@ -58,6 +58,7 @@ fn leader_cuts_off_who_leads_in_whatever_cluster_is_found() {
         sets: Vec::new(),
         seed: None,
         knows_leader: true,
+        earlier_groups: [].into(),
         locator: None,
     };
     let compiled = inputs.compile().unwrap_or_else(|report| panic!("{}", report.render(false)));

@@ -61,6 +61,7 @@ fn with_cluster(rules: &str, cluster: &str, sets: &[&str]) -> Result<rules::Comp
         rules: Source::new("rules.yaml", rules),
         cluster: Some(Source::new("cluster.yaml", cluster)),
         sets: sets.iter().map(|arg| SetArg::parse(arg).expect(arg)).collect(),
+        earlier_groups: [].into(),
         locator: None,
     }
     .compile()
@@ -177,4 +178,35 @@ fn a_table_of_delays_is_found_beside_its_rules_and_kept_under_its_name() {
     let rules = inputs.rules.clone().without_files();
     let refused = rules::Inputs { rules, ..inputs }.compile().expect_err("no file is read");
     assert!(refused.render(false).contains("cannot name files of this host"));
+}
+
+#[test]
+fn a_loaded_random_group_gets_the_nodes_that_the_unchanged_ones_leave() {
+    use raftq_core::packet::NodeId;
+    use raftq_core::rules::table::binding::Draws;
+    for (seed, of) in (0..20).flat_map(|seed| [(seed, "any"), (seed, "followers")]) {
+        let compile = |sizes: &[(&str, u32)], earlier_groups| {
+            let (mut groups, mut faults) = (String::new(), String::new());
+            for (name, size) in sizes {
+                let _ = write!(groups, "{name}: random {size} of {of}, ");
+                let _ = write!(faults, "{{ node: {name}, do: kill }}, ");
+            }
+            let nodes: Vec<_> = (1..=5).map(|n| format!("n{n}: 10.0.0.{n}:1")).collect();
+            let text = format!(
+                "seed: {seed}\ncluster: {{ protocol: etcd, nodes: {{ {} }} }}\n\
+                 groups: {{ {groups} }}\nrules: [{faults}]\n",
+                nodes.join(", ")
+            );
+            let inputs = Inputs { earlier_groups, ..Inputs::of(Source::new("rules", text)) };
+            inputs.compile().expect("it is right").table
+        };
+        let (first, mut draws) =
+            (compile(&[("gone", 1), ("kept", 1)], [].into()), Draws::default());
+        let [_, before] = [0, 1].map(|i| first.faults[i].bind(NodeId(0), 0, &first, &mut draws));
+        let second = compile(&[("new", 3), ("kept", 1)], first.random_groups);
+        draws.keep_only(&second.random_groups);
+        let [new, kept] = [0, 1].map(|i| second.faults[i].bind(NodeId(4), 0, &second, &mut draws));
+        assert_eq!(kept, before, "seed {seed}, {of}");
+        assert!(new.len() == 3 && !new.contains(&kept[0]), "seed {seed}, {of}: {new:?}");
+    }
 }

@@ -211,8 +211,15 @@ fn the_seed_and_the_name_decide() {
     let text = "cluster: { nodes: { a: 10.0.0.1:1, b: 10.0.0.2:1 } }\nseed: 1\n\
                 rules: [{ name: it, do: drop, at: 0s..9s, for: 1s..2s }]\n";
     let (rules, sets) = (Source::new("rules.yaml", text), Vec::new());
-    let given =
-        Inputs { rules, cluster: None, sets, knows_leader: false, seed: Some(7), locator: None };
+    let given = Inputs {
+        rules,
+        cluster: None,
+        sets,
+        knows_leader: false,
+        seed: Some(7),
+        earlier_groups: [].into(),
+        locator: None,
+    };
     let given = given.compile().expect("it is right").table;
     assert_eq!((given.rules[0].window, given.seed), (rule(7, "it"), 7), "a seed that is given");
 }

@@ -219,6 +219,7 @@ mod tests {
             sets: Vec::new(),
             knows_leader: false,
             seed: None,
+            earlier_groups: [].into(),
             locator: None,
         };
         let mut writer = TallyWriter::new(&inputs.compile().expect("a cluster").table);

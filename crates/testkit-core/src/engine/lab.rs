@@ -128,6 +128,7 @@ pub fn compile(list: &[String], top: &str, led: Option<Led>) -> Result<Table, St
         sets: Vec::new(),
         knows_leader: true,
         seed: None,
+        earlier_groups: [].into(),
         locator: None,
     };
     let compiled = inputs.compile().map_err(|report| report.render(false))?;
@@ -141,8 +142,7 @@ pub fn compile(list: &[String], top: &str, led: Option<Led>) -> Result<Table, St
     if let Some(Led { leader, choice }) = led {
         let unbound = table.clone();
         for rule in &mut table.rules {
-            let bound = rule.bind(leader, choice, &unbound, &mut Draws::default());
-            (rule.links, rule.actions) = (bound.links, bound.actions);
+            rule.bind(leader, choice, &unbound, &mut Draws::default()).apply_to(rule);
         }
     }
     Ok(table)

@@ -63,7 +63,7 @@ impl TableLines {
                 faults: faults(),
                 distributions: Vec::new(),
                 stated_starts: [].into(),
-                has_random_groups: false,
+                random_groups: [].into(),
                 phases: Vec::new(),
                 probe: None,
                 steps: raftq_core::rules::table::steps::Steps::default(),

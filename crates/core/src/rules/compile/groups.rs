@@ -6,8 +6,9 @@
 use crate::rules::file::{Group, Named, NodeSet};
 use crate::rules::model::links::Bits;
 use crate::rules::model::names::{RESERVED, unfit_name};
+use crate::rules::model::roles::lowest;
 use crate::rules::table::window::key;
-use crate::rules::table::{CLIENTS, Node, Pick, RoleWord};
+use crate::rules::table::{CLIENTS, Node, Pick, RandomGroup, RandomGroups, RoleWord};
 use crate::wire::protocols;
 use crate::yaml::diagnostic::{Diagnostic, Sink, Span, nearest, quote};
 use std::collections::HashMap;
@@ -71,6 +72,12 @@ pub(crate) enum Meaning<'a> {
     Word(&'a str, Pick),
     /// Something is wrong with it, and was reported.
     Broken,
+}
+
+/// All groups, resolved.
+pub(crate) struct Groups<'a> {
+    pub(crate) meanings: HashMap<&'a str, Meaning<'a>>,
+    pub(crate) random: RandomGroups,
 }
 
 /// How a group is defined.
@@ -162,14 +169,25 @@ impl<'a> Names<'a> {
         }
     }
 
-    /// Resolves all groups.
-    pub(crate) fn resolve(&self, seed: u64, sink: &mut Sink) -> HashMap<&'a str, Meaning<'a>> {
+    /// Resolves all groups. Those that are among the `earlier` ones, with the same definition and
+    /// seed, keep their nodes.
+    pub(crate) fn resolve(&self, seed: u64, earlier: &RandomGroups, sink: &mut Sink) -> Groups<'a> {
+        let mut random = earlier.clone();
+        random.retain(|name, group| {
+            let members = self.groups.get(name.as_str()).map(|group| group.members());
+            let words = members.into_iter().flatten().map(|(word, _)| RoleWord::parse(word));
+            words.eq([Some(group.word)]) && group.pick.choice == choice_for(group.word, seed)
+        });
+        let mut places = HashMap::new();
+        for RandomGroup { pick, .. } in random.values() {
+            *places.entry(pick.choice).or_default() |= pick.places;
+        }
         let (done, open) = (HashMap::new(), Vec::new());
-        let mut resolver = Resolver { names: self, seed, nodes: 0, followers: 0, done, open, sink };
+        let mut resolver = Resolver { names: self, seed, random, places, done, open, sink };
         for name in &self.order {
             resolver.group(name);
         }
-        resolver.done
+        Groups { meanings: resolver.done, random: resolver.random }
     }
 
     /// The nodes of a word that is no group.
@@ -241,9 +259,9 @@ impl<'a> Names<'a> {
 struct Resolver<'n, 'a> {
     names: &'n Names<'a>,
     seed: u64,
-    /// How many nodes the groups so far have drawn from all nodes, and from the followers.
-    nodes: u32,
-    followers: u32,
+    random: RandomGroups,
+    /// For each order of the nodes, by its choice, the places that groups have.
+    places: HashMap<u64, Bits>,
     done: HashMap<&'a str, Meaning<'a>>,
     open: Vec<&'a str>,
     sink: &'n mut Sink,
@@ -278,7 +296,7 @@ impl<'a> Resolver<'_, 'a> {
             && let Some(role) = RoleWord::parse(word)
             && !self.names.groups.contains_key(word)
         {
-            return self.role(word, role).unwrap_or_else(|wrong| {
+            return self.role(name, word, role).unwrap_or_else(|wrong| {
                 self.sink.push(placed(wrong, name, *span, definition));
                 Meaning::Broken
             });
@@ -309,30 +327,34 @@ impl<'a> Resolver<'_, 'a> {
 
     /// Resolves a group whose value is a word. Its nodes are drawn once for all rules, and without
     /// nodes that another group has drawn, as long as there are enough.
-    fn role(&mut self, word: &'a str, role: RoleWord) -> Result<Meaning<'a>, Diagnostic> {
+    fn role(
+        &mut self,
+        name: &str,
+        word: &'a str,
+        role: RoleWord,
+    ) -> Result<Meaning<'a>, Diagnostic> {
         let all = self.names.all.count_ones();
-        let seed = self.seed;
-        let pick = |name: &str, taken: &mut u32, n: u32| {
-            let pick = Pick { choice: key(name, seed), skip: *taken };
-            *taken = taken.saturating_add(n);
-            pick
+        let pick = Pick { choice: choice_for(role, self.seed), ..Pick::default() };
+        let (n, most) = match role {
+            RoleWord::Random(n) => (n, all),
+            RoleWord::RandomFollowers(n) => (n, all.saturating_sub(1)),
+            _ => return Ok(Meaning::Word(word, pick)),
         };
-        let (most, meaning) = match role {
-            RoleWord::Random(n) => {
-                let pick = pick("groups", &mut self.nodes, n);
-                ((n, all), Meaning::Nodes(pick.draw(self.names.all, n)))
-            }
-            RoleWord::RandomFollowers(n) => {
-                let pick = pick("groups of followers", &mut self.followers, n);
-                ((n, all.saturating_sub(1)), Meaning::Word(word, pick))
-            }
-            // The same draw for both words: one group may be the minority and another the majority.
-            _ => ((1, 1), Meaning::Word(word, pick("minority", &mut 0, 0))),
-        };
-        match most {
-            (n, most) if n == 0 || n > most => Err(too_many(word, all as usize)),
-            _ => Ok(meaning),
+        if n == 0 || n > most {
+            return Err(too_many(word, all as usize));
         }
+        let group = self.random.entry(name.to_owned()).or_insert_with(|| {
+            let taken = self.places.entry(pick.choice).or_default();
+            let free = lowest(n, !*taken);
+            *taken |= free;
+            let fits = (free & lowest(most, Bits::MAX)).count_ones() == n;
+            let places = if fits { free } else { lowest(n, Bits::MAX) };
+            RandomGroup { word: role, pick: Pick { group: key(name, 0), places, ..pick } }
+        });
+        Ok(match role {
+            RoleWord::Random(_) => Meaning::Nodes(group.pick.draw(self.names.all, n)),
+            _ => Meaning::Word(word, group.pick),
+        })
     }
 
     fn member(&mut self, member: &'a str) -> Result<Meaning<'a>, Diagnostic> {
@@ -349,6 +371,17 @@ impl<'a> Resolver<'_, 'a> {
         }
         Ok(self.group(member))
     }
+}
+
+/// The number that orders the nodes for all groups of one kind.
+fn choice_for(role: RoleWord, seed: u64) -> u64 {
+    let kind = match role {
+        RoleWord::Random(_) => "groups",
+        RoleWord::RandomFollowers(_) => "groups of followers",
+        // One group may be the minority and another the majority.
+        _ => "minority",
+    };
+    key(kind, seed)
 }
 
 /// The error for a draw of more nodes than there are, or of none.

@@ -27,14 +27,14 @@ use super::locator::Locator;
 use super::model::links::{Bits, Reach};
 use super::table::{
     Action, Bounds, Continuity, Fault, Filter, Hold, Masks, OpenSides, RANDOM_RULES_MAX,
-    RULE_LINKS_MAX, RULES_MAX, ResolvedSides, Rule, TRIGGERS_MAX, Table,
+    RULE_LINKS_MAX, RULES_MAX, RandomGroups, ResolvedSides, Rule, TRIGGERS_MAX, Table,
 };
 use super::values::shared_data::{Collected, Load};
 use crate::packet::{LinkId, NodeId, Proto};
 use crate::yaml::diagnostic::{Diagnostic, Sink, quote};
 use clients::Clients;
 use compiled::Compiled;
-use groups::SetArg;
+use groups::{Names, SetArg};
 use phases::Phases;
 use protocol::{DeclaredProtocol, spoken};
 use sets::{Known, Sets, Side};
@@ -52,6 +52,8 @@ pub(super) struct Given<'a> {
     pub(super) knows_leader: bool,
     /// A seed that replaces the file's.
     pub(super) seed: Option<u64>,
+    /// The random groups of the rules in force.
+    pub(super) earlier_groups: &'a RandomGroups,
     /// Reads the tables of distributions.
     pub(super) load: Load<'a>,
     /// The clients, in an experiment.
@@ -67,7 +69,7 @@ pub(super) fn table(
     given: &Given<'_>,
     sink: &mut Sink,
 ) -> Option<Table> {
-    let &Given { sets: args, knows_leader, seed, load, clients, locator } = given;
+    let &Given { sets: args, knows_leader, seed, earlier_groups, load, clients, locator } = given;
     let mut args = args.to_vec();
     declared_names::settle(&mut file, cluster_file.as_mut(), &mut args);
     let clients = clients.filter(|it| it.always || clients::are_named(&mut file, &args));
@@ -92,9 +94,11 @@ pub(super) fn table(
     let knows_leader = knows_leader || spoken.protocol.is_some();
     let groups = [Some(&file.groups), cluster_file.map(|file| &file.groups)];
     let groups: Vec<_> = groups.into_iter().flatten().collect();
-    let mut sets = nodes
-        .as_ref()
-        .map(|nodes| Sets::new(nodes, &groups, args, knows_leader, spoken, seed, sink));
+    let mut sets = nodes.as_ref().map(|nodes| {
+        let names = Names::new(nodes, &groups, args, sink);
+        let groups = names.resolve(seed, earlier_groups, sink);
+        Sets::new(names, groups, knows_leader, spoken)
+    });
     let phases = Phases::new(&file.phases, seed, sink);
     let clock = Clock { seed, phases: &phases };
     let mut collected = Collected::new(load);
@@ -148,7 +152,7 @@ pub(super) fn table(
         faults,
         distributions: collected.tables,
         stated_starts: file.rules.iter().enumerate().filter_map(stated_start).collect(),
-        has_random_groups: sets.has_random_groups(),
+        random_groups: sets.random,
         phases: phases.into_vec(),
         probe: file.probe.clone(),
     })

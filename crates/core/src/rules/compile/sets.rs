@@ -1,12 +1,12 @@
 //! The node sets of rules: resolves names to nodes, and `rest` from the other side.
 
-use super::groups::{Meaning, Names, SetArg, too_many};
+use super::groups::{Groups, Meaning, Names, SetArg, too_many};
 use super::protocol::DeclaredProtocol;
 use crate::packet::NodeId;
-use crate::rules::file::{Group, Named, NodeSet};
+use crate::rules::file::NodeSet;
 use crate::rules::model::links::Bits;
 use crate::rules::model::roles::CURRENT_LEADER;
-use crate::rules::table::{Event, Node, OpenSet, OpenWord, Pick, RoleWord};
+use crate::rules::table::{Event, OpenSet, OpenWord, Pick, RandomGroups, RoleWord};
 use crate::yaml::diagnostic::{Diagnostic, Sink, nearest, quote};
 use std::collections::{HashMap, HashSet};
 
@@ -32,6 +32,7 @@ pub(crate) enum Known {
 pub(crate) struct Sets<'a> {
     names: Names<'a>,
     groups: HashMap<&'a str, Meaning<'a>>,
+    pub(crate) random: RandomGroups,
     used: HashSet<&'a str>,
     /// Groups that were reported as missing on the command line; one report is enough.
     asked: HashSet<&'a str>,
@@ -44,33 +45,20 @@ pub(crate) struct Sets<'a> {
 }
 
 impl<'a> Sets<'a> {
-    /// Resolves all groups; `files` are those of the files, where later files take precedence.
-    /// `seed` determines what is drawn.
     pub(crate) fn new(
-        nodes: &'a [Node],
-        files: &[&'a Named<Group>],
-        args: &'a [SetArg],
+        names: Names<'a>,
+        Groups { meanings: groups, random }: Groups<'a>,
         knows_leader: bool,
         spoken: DeclaredProtocol,
-        seed: u64,
-        sink: &mut Sink,
     ) -> Self {
-        let names = Names::new(nodes, files, args, sink);
-        let groups = names.resolve(seed, sink);
         let (used, asked) = (HashSet::new(), HashSet::new());
         let leader = knows_leader.then_some(NodeId(0));
-        Self { names, groups, used, asked, leader, asked_leader: false, spoken }
+        Self { names, groups, random, used, asked, leader, asked_leader: false, spoken }
     }
 
     /// Makes another node the example of a leader.
     pub(crate) fn imagine(&mut self, leader: usize) {
         self.leader = self.leader.map(|_| NodeId::at(leader));
-    }
-
-    /// Whether a group is drawn from all nodes.
-    pub(crate) fn has_random_groups(&self) -> bool {
-        let mut members = self.names.groups.values().flat_map(|group| group.members());
-        members.any(|(word, _)| matches!(RoleWord::parse(word), Some(RoleWord::Random(_))))
     }
 
     /// The number of nodes.

@@ -172,8 +172,12 @@ pub enum RoleWord {
 pub struct Pick {
     /// The same number gives the same order of the nodes.
     pub choice: u64,
-    /// How many nodes at the start of that order belong to groups that were declared before.
-    pub skip: u32,
+    /// The hash of the name of its random group, or 0.
+    pub group: u64,
+    /// The places in that order that belong to the group. Without any, the first ones are chosen.
+    pub places: NodeBits,
+    /// The nodes that other groups have already, perhaps from the time of another leader.
+    pub taken: NodeBits,
 }
 
 /// A word for nodes that are known only while raftq runs, in a rule.

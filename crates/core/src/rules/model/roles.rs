@@ -11,6 +11,11 @@ use crate::packet::NodeId;
 /// The word for the leader at any time.
 pub(crate) const CURRENT_LEADER: &str = "current leader";
 
+/// The lowest `n` of these bits.
+pub(crate) fn lowest(n: u32, bits: Bits) -> Bits {
+    bits & !(0..n.min(Bits::BITS)).fold(bits, |rest, _| rest & rest.wrapping_sub(1))
+}
+
 impl Pick {
     /// Draws `n` of these nodes; none if there are fewer.
     pub(crate) fn draw(self, from: Bits, n: u32) -> Bits {
@@ -18,23 +23,25 @@ impl Pick {
         if n > count {
             return 0;
         }
+        let first = lowest(n, Bits::MAX);
+        let fits = (self.places & lowest(count, Bits::MAX)).count_ones() == n;
+        let nodes = self.at(if fits { self.places } else { first }, from);
         // If there are not enough nodes for all groups, the groups share nodes.
-        let fits = self.skip.saturating_add(n) <= count;
-        let skip = if fits { self.skip } else { 0 };
-        self.first(from, skip + n) & !self.first(from, skip)
+        let free = from & !self.taken;
+        if nodes & self.taken != 0 && free.count_ones() >= n { self.at(first, free) } else { nodes }
     }
 
-    /// The first `n` nodes in the order that the choice determines.
-    fn first(self, mut from: Bits, n: u32) -> Bits {
+    /// The nodes at these places of the order that the choice determines.
+    fn at(self, places: Bits, mut from: Bits) -> Bits {
         let (mut chosen, mut choice) = (0, self.choice);
-        for _ in 0..n {
+        for place in 0..Bits::BITS - places.leading_zeros() {
             let skip = choice % u64::from(from.count_ones());
             let mut rest = from;
             for _ in 0..skip {
                 rest &= rest - 1;
             }
             let one = rest & rest.wrapping_neg();
-            chosen |= one;
+            chosen |= if places >> place & 1 == 1 { one } else { 0 };
             from &= !one;
             choice = choice.rotate_right(17).wrapping_mul(0x9e37_79b9_7f4a_7c15);
         }
@@ -130,7 +137,7 @@ impl OpenSet {
                 // Words that do not depend on the leader get any node as leader.
                 let needs_none = matches!(word, RoleWord::Random(_));
                 let leader = leader.or(needs_none.then_some(NodeId(0)));
-                let pick = open.pick.unwrap_or(Pick { choice: meant.choice, skip: 0 });
+                let pick = open.pick.unwrap_or(Pick { choice: meant.choice, ..Pick::default() });
                 leader.and_then(|leader| word.bits(leader, pick, all, meant.learners)).unwrap_or(0)
             }
         };
@@ -149,13 +156,16 @@ mod tests {
 
     /// The nodes of a word if node 1 leads.
     fn word(text: &str, choice: u64, all: Bits) -> Option<Bits> {
-        RoleWord::parse(text)?.bits(NodeId(1), Pick { choice, skip: 0 }, all, 0)
+        RoleWord::parse(text)?.bits(NodeId(1), Pick { choice, ..Pick::default() }, all, 0)
     }
 
     #[test]
     fn groups_share_nodes_only_where_there_are_too_few() {
         for choice in 0..50 {
-            let drawn = |skip, n| Pick { choice, skip }.draw(0b11111, n);
+            let drawn = |skip: u32, n| {
+                let places = lowest(n, Bits::MAX << skip);
+                Pick { choice, places, ..Pick::default() }.draw(0b11111, n)
+            };
             assert_eq!(drawn(0, 2) & drawn(2, 3), 0);
             assert_eq!(drawn(0, 2) | drawn(2, 3), 0b11111);
             assert_eq!((drawn(4, 2).count_ones(), drawn(4, 6)), (2, 0));
@@ -181,7 +191,7 @@ mod tests {
     fn a_majority_is_one_of_the_voters() {
         for (all, learners) in [(0b1_1111, 0b1_0000), (0b1_1111, 0b1_1000), (0b111_1111, 0b101)] {
             for choice in 0..50 {
-                let pick = Pick { choice, skip: 0 };
+                let pick = Pick { choice, ..Pick::default() };
                 let majority = RoleWord::Majority.bits(NodeId(1), pick, all, learners);
                 let membership = crate::membership::Membership::of(all & !learners);
                 assert!(membership.is_quorum(majority.expect("a word")), "{majority:?}");

@@ -1,45 +1,91 @@
 //! Finds the nodes of rules and faults that become active at a time: words such as `leader` may
 //! mean other nodes each time. The engine does the same for rules that follow an event.
 
-use super::{Action, Fault, NodeBits, Rule, Table, Trigger};
+use super::{Action, Fault, NodeBits, OpenWord, RandomGroup, RandomGroups, Rule, Table};
 use crate::packet::{LinkId, NodeId};
 use crate::rules::model::raft_conditions::{OpenSet, OpenSides, Pick, ResolvedSides, RoleWord};
 use raftq_common::number::to_u16;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// The links and actions of a rule after its words were bound to nodes.
-#[derive(Clone, Debug, PartialEq)]
+/// What the words of a rule mean in one activation. It has no index into a table, so it stays valid
+/// after a load.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Bound {
     /// Its links.
     pub links: Vec<LinkId>,
-    /// What it does there.
-    pub actions: Vec<Action>,
+    /// The nodes of the fault that it triggers, if words determine them.
+    pub victims: Option<NodeBits>,
+}
+
+impl Bound {
+    /// Gives a rule these links and nodes.
+    pub fn apply_to(&self, rule: &mut Rule) {
+        rule.links.clone_from(&self.links);
+        for action in &mut rule.actions {
+            if let (Action::Trigger(trigger), Some(victims)) = (action, self.victims) {
+                trigger.nodes = victims;
+            }
+        }
+    }
 }
 
 /// Groups of random followers that were drawn so far. Each keeps its nodes for all rules, even if
 /// the leader changes.
 #[derive(Clone, Debug, Default)]
-pub struct Draws(Vec<(Pick, NodeBits)>);
+pub struct Draws(Vec<(RandomGroup, NodeBits)>);
 
 impl Draws {
-    /// The set with the nodes of such groups.
-    fn drawn(&mut self, set: &OpenSet, meant: &ResolvedSides, all: NodeBits) -> OpenSet {
-        let mut drawn = OpenSet { words: Vec::new(), ..set.clone() };
+    /// The number of groups that have their nodes.
+    #[must_use]
+    pub fn count(&self) -> usize {
+        self.0.len()
+    }
+
+    /// Forgets all but these groups, because a load has removed or changed them.
+    pub fn keep_only(&mut self, groups: &RandomGroups) {
+        self.0.retain(|(drawn, _)| groups.values().any(|group| group == drawn));
+    }
+
+    /// Draws the groups of a set that have no nodes yet, while this node leads.
+    pub fn draw(&mut self, set: &OpenSet, leader: NodeId, table: &Table) {
         for open in &set.words {
-            let (RoleWord::RandomFollowers(_), Some(pick)) = (open.word, open.pick) else {
-                drawn.words.push(*open);
-                continue;
-            };
-            let known = self.0.iter().find(|(known, _)| *known == pick).map(|(_, nodes)| *nodes);
-            drawn.named |= known.unwrap_or_else(|| {
-                let nodes =
-                    OpenSet { words: vec![*open], named: 0, ..set.clone() }.bits(meant, all);
-                self.0.push((pick, nodes));
-                nodes
-            });
+            let group = group_of(open).filter(|group| self.nodes_of(group).is_none());
+            let Some(group) = group else { continue };
+            let mut alone = OpenSet { words: vec![*open], named: 0, ..set.clone() };
+            self.fill_in(&mut alone);
+            let nodes = alone.bits(&table.roles(Some(leader), 0), all(table.nodes.len()));
+            self.0.push((group, nodes));
         }
+    }
+
+    /// Replaces the groups that were drawn by their nodes, and lets the others avoid those nodes.
+    pub fn fill_in(&self, set: &mut OpenSet) {
+        let taken = self.0.iter().fold(0, |taken, (_, nodes)| taken | nodes);
+        set.words.retain_mut(|open| {
+            let Some(group) = group_of(open) else { return true };
+            let nodes = self.nodes_of(&group);
+            set.named |= nodes.unwrap_or(0);
+            open.pick = Some(Pick { taken, ..group.pick });
+            nodes.is_none()
+        });
+    }
+
+    fn nodes_of(&self, group: &RandomGroup) -> Option<NodeBits> {
+        self.0.iter().find(|(drawn, _)| drawn == group).map(|(_, nodes)| *nodes)
+    }
+
+    /// The set with the nodes of all its groups.
+    pub fn drawn(&mut self, set: &OpenSet, leader: NodeId, table: &Table) -> OpenSet {
+        self.draw(set, leader, table);
+        let mut drawn = set.clone();
+        self.fill_in(&mut drawn);
         drawn
     }
+}
+
+/// The group of random followers that a word comes from.
+fn group_of(&OpenWord { word, pick }: &OpenWord) -> Option<RandomGroup> {
+    matches!(word, RoleWord::RandomFollowers(_)).then_some(RandomGroup { word, pick: pick? })
 }
 
 fn all(nodes: usize) -> NodeBits {
@@ -65,27 +111,23 @@ impl Table {
 }
 
 impl Rule {
-    /// Its links and actions if it becomes active while `leader` leads the cluster of `table`.
+    /// Its links and nodes if it becomes active while `leader` leads the cluster of `table`.
     /// `choice` selects among nodes.
     #[must_use]
     pub fn bind(&self, leader: NodeId, choice: u64, table: &Table, draws: &mut Draws) -> Bound {
         let Some(words) = &self.words else {
-            return Bound { links: self.links.clone(), actions: self.actions.clone() };
+            return Bound { links: self.links.clone(), victims: None };
         };
         let (meant, nodes) = (table.roles(Some(leader), choice), table.nodes.len());
         let [from, to, node] =
-            [&words.from, &words.to, &words.node].map(|set| draws.drawn(set, &meant, all(nodes)));
-        let fault = node.bits(&meant, all(nodes));
-        let action = |action: &Action| match action {
-            Action::Trigger(trigger) => Action::Trigger(Trigger { nodes: fault, ..*trigger }),
-            other => *other,
-        };
+            [&words.from, &words.to, &words.node].map(|set| draws.drawn(set, leader, table));
+        let victims = Some(node.bits(&meant, all(nodes)));
         // The engine itself finds out which of all possible links are meant.
         let links = match &self.sides {
             Some(_) => self.links.clone(),
             None => links(&OpenSides { from, to, both: words.both, node }, &meant, nodes),
         };
-        Bound { links, actions: self.actions.iter().map(action).collect() }
+        Bound { links, victims }
     }
 }
 
@@ -101,7 +143,7 @@ impl Fault {
     ) -> Vec<NodeId> {
         let Some(words) = &self.words else { return self.nodes.clone() };
         let (meant, nodes) = (table.roles(Some(leader), choice), table.nodes.len());
-        let bits = draws.drawn(words, &meant, all(nodes)).bits(&meant, all(nodes));
+        let bits = draws.drawn(words, leader, table).bits(&meant, all(nodes));
         (0..to_u16(nodes)).filter(|node| bits & (1 << node) != 0).map(NodeId).collect()
     }
 }

@@ -101,12 +101,24 @@ pub struct Table {
     /// For the name of each rule with `at` or `in`, the range from which its start was drawn.
     #[serde(default)]
     pub stated_starts: BTreeMap<String, (Nanos, Nanos)>,
-    /// Whether a group is `random`. Its nodes depend on the groups before it.
+    /// The groups whose nodes are picked at random.
     #[serde(default)]
-    pub has_random_groups: bool,
+    pub random_groups: RandomGroups,
     /// The user's probe. It is never sent to another host.
     #[serde(skip)]
     pub probe: Option<Probe>,
+}
+
+/// The random groups of a file, by their names.
+pub type RandomGroups = BTreeMap<String, RandomGroup>;
+
+/// A group such as `random 2` or `random follower`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RandomGroup {
+    /// Its definition.
+    pub word: RoleWord,
+    /// Which nodes it gets.
+    pub pick: Pick,
 }
 
 /// One member of the cluster.

@@ -192,19 +192,24 @@ impl Step {
         self.act == Some(Act::PauseLoad)
     }
 
+    /// All sets of nodes that it names.
+    pub fn sets_mut(&mut self) -> impl Iterator<Item = &mut OpenSet> {
+        let mut all: Vec<&mut Who> = self.names.iter_mut().map(|(_, who)| who).collect();
+        match &mut self.act {
+            Some(Act::Rule(_, sides)) => all.extend([&mut sides.from, &mut sides.to]),
+            Some(Act::Fault { nodes, via, .. }) => all.extend(via.iter_mut().chain([nodes])),
+            Some(Act::PauseLoad) | None => {}
+        }
+        if let Some(Wait::Packet(_, sides)) = &mut self.wait {
+            all.extend([&mut sides.from, &mut sides.to]);
+        }
+        all.into_iter().map(|who| &mut who.set)
+    }
+
     /// Whether its nodes depend on which node leads.
     #[must_use]
     pub fn needs_leader(&self) -> bool {
-        let mut all: Vec<&Who> = self.names.iter().map(|(_, who)| who).collect();
-        match &self.act {
-            Some(Act::Rule(_, sides)) => all.extend([&sides.from, &sides.to]),
-            Some(Act::Fault { nodes, via, .. }) => all.extend(via.iter().chain([nodes])),
-            Some(Act::PauseLoad) | None => {}
-        }
-        if let Some(Wait::Packet(_, sides)) = &self.wait {
-            all.extend([&sides.from, &sides.to]);
-        }
-        all.iter().any(|who| who.set.needs_leader())
+        self.clone().sets_mut().any(|set| set.needs_leader())
     }
 }
 
