@@ -99,15 +99,18 @@ fn a_pause_ends_with_raftq_by_ctrl_c_by_sigterm_and_while_it_is_stopped() {
 }
 
 #[test]
-fn a_pause_that_an_overlapping_one_ends_is_a_gap() {
+fn a_node_stays_paused_until_its_last_pause_ends() {
     let net = Net::new(Shape::Namespaces, 2);
-    let _nodes = nodes(&net);
+    let (mut n1, _n2) = nodes(&net);
     let rules = "rules:\n  - { name: short, node: n1, do: pause, for: 300ms }\n  \
                  - { name: long, node: n1, do: pause, for: 60s }\n";
     let mut raftq = Raftq::attach(&net, rules, &[ALLOW]);
-    raftq.await_line("n1 resumed");
+    raftq.await_line("n1 stays paused");
+    assert_eq!(state(n1.process().pid()), Some('T'));
     let ended = raftq.interrupt();
-    assert!(ended.code == 2 && ended.stderr.contains("`long` ended early on n1"), "{ended}");
+    await_state(n1.process().pid(), false);
+    must_be_done(&ended);
+    assert!(!ended.stderr.contains("ended early"), "{ended}");
 }
 
 #[test]

@@ -70,6 +70,15 @@ pub(crate) struct JobRecord {
     pub(crate) ordered: Ms,
     pub(crate) done: Ms,
     pub(crate) result: JobEnd,
+    /// The node's process afterwards, if that was seen.
+    pub(crate) leaves: Option<Process>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Process {
+    Runs,
+    Paused,
+    Down,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -66,6 +66,9 @@ impl<'a> ActiveRules<'a> {
                 let table = self.controller.table_in_force();
                 cx.run.failovers.inspect(|watch| watch.activated(at, &table.rules[rule], table));
             }
+            Effect::EndedEarly { rule, node } => {
+                cx.run.failovers.inspect(|watch| watch.ended_early(cx.t(), &rule, node));
+            }
             Effect::Event(happened) => {
                 cx.status.event(&happened);
                 cx.record(&happened);

@@ -41,6 +41,10 @@ pub(super) struct Activation {
     pub(super) has_acted: bool,
     /// The nodes of its fault.
     pub(super) nodes: NodeBits,
+    /// Those that it keeps down or paused. `None` if it is no such fault, or has had no jobs yet.
+    pub(super) keeps: Option<NodeBits>,
+    /// Those that it has not paused yet, because they are down.
+    pub(super) deferred: NodeBits,
     /// The nodes that are isolated because of it.
     pub(super) isolated: NodeBits,
     /// The name by which the nodes know its fault, also after a load has renamed the rule.
@@ -174,6 +178,8 @@ impl Activation {
             counts: RuleTally::default(),
             has_acted: false,
             nodes: 0,
+            keeps: None,
+            deferred: 0,
             isolated: 0,
             injected_as: None,
             via: None,

@@ -219,8 +219,6 @@ impl Controller {
         let activation = self.records[id].activation(serial);
         activation.state = State::Ending;
         let (nodes, is_request) = (activation.nodes, activation.via.is_some());
-        let is_wanted =
-            matches!(activation.end, Some((_, End::Completed | End::Overruled | End::Removed)));
         let undone = action.undone_by().filter(|_| self.setup.can_undo(action) && !is_request);
         let Some(undone) = undone else { return self.settle_fault(id, serial) };
         let names = self.node_names(nodes);
@@ -232,9 +230,7 @@ impl Controller {
             names,
             fact,
         );
-        if is_wanted {
-            self.note_ended_early(id, nodes, true);
-        }
+        self.note_deferred(id, serial);
         self.order_jobs(id, serial, true);
     }
 

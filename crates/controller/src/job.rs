@@ -41,9 +41,37 @@ pub struct Job {
     pub by_runtime: bool,
     /// Whether that container has to stay down until the action is undone.
     pub keeps_down: bool,
+    /// How other faults of the node change it.
+    pub overlap: Overlap,
+}
+
+/// How the other faults of a node change a job.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Overlap {
+    /// It is done as it is.
+    #[default]
+    None,
+    /// Another fault keeps the node down, so there is nothing to do.
+    StaysDown,
+    /// Another fault keeps the node paused, so there is nothing to do.
+    StaysPaused,
+    /// It starts a node whose pause is not over, so the new process is paused.
+    ThenPause,
 }
 
 impl Job {
+    /// Does the job, by calling `perform` for each action that its node needs.
+    pub fn carry_out(&self, mut perform: impl FnMut(&Self) -> JobResult) -> JobResult {
+        match self.overlap {
+            Overlap::None => perform(self),
+            Overlap::StaysDown | Overlap::StaysPaused => Ok(None),
+            Overlap::ThenPause => {
+                let (remark, action) = (perform(self)?, ProcessAction::Pause);
+                perform(&Self { action, host: None, undo: false, ..self.clone() }).map(|_| remark)
+            }
+        }
+    }
+
     /// Jobs of the same lane are done in order.
     #[must_use]
     pub fn lane(&self) -> usize {

@@ -2,18 +2,14 @@
 
 use super::activation::{Activation, Cause, State};
 use super::binding::{choice, each};
-use super::faults::stops_process;
-use super::job::{Failure, Job, JobResult, ends_node};
+use super::job::{Failure, Job, JobResult, Overlap, ends_node};
 use super::record::RuleId;
 use super::{Controller, Effect, Reach};
 use raftq_common::time::Nanos;
 use raftq_core::rules::host_faults::{self, HostAction};
-use raftq_core::rules::table::{Fault, NodeBits, ProcessAction};
+use raftq_core::rules::table::{Fault, ProcessAction};
 use raftq_results::facts::Fact;
 use raftq_results::gap::{Gap, Missing};
-
-/// Two faults that end within this time end together.
-const TOGETHER: Nanos = Nanos::from_millis(100);
 
 /// The most failed jobs of a rule that are kept, beside one for each kind of gap.
 const FAILURES_MAX: usize = 100;
@@ -47,9 +43,23 @@ impl Controller {
             let host =
                 host.clone().map(|fault| host_faults::Activation { rule, fault, seed, optional });
             let fault = record.slot.into();
-            Job { fault, activation: serial, action, host, node, undo, via, by_runtime, keeps_down }
+            Job {
+                fault,
+                activation: serial,
+                action,
+                host,
+                node,
+                undo,
+                via,
+                by_runtime,
+                keeps_down,
+                overlap: Overlap::None,
+            }
         };
-        let jobs: Vec<Job> = each(nodes).map(job).collect();
+        let mut jobs: Vec<Job> = each(nodes).map(job).collect();
+        for job in &mut jobs {
+            self.fit_job(id, job);
+        }
         // A node that is back by another action than the end of its crash is not isolated any more.
         if jobs.iter().any(Job::revives) {
             for other in self.records.slots.clone() {
@@ -99,8 +109,10 @@ impl Controller {
             }
             Err(Failure::Failed(why)) => self.note_failure(id, job, &why, false),
             Err(Failure::Left(why)) => self.note_failure(id, job, &why, true),
-            Ok(_) if job.undo => {}
-            Ok(_) => self.note_ended_early(id, 1 << job.node, false),
+            Ok(_) => self.note_ended_early(id, job),
+        }
+        if !is_done {
+            self.release(id, job);
         }
         if let Some(loss) = loss.filter(|_| !failed && !job.undo && ends_node(job.action)) {
             self.note_loss(id, &node, &loss);
@@ -114,43 +126,6 @@ impl Controller {
             self.end_isolation(id, serial, 1 << job.node);
         }
         self.settle_fault(id, serial);
-    }
-
-    /// Records the faults of other rules that end because this one is done to these nodes, or
-    /// undone.
-    pub(super) fn note_ended_early(&mut self, id: RuleId, nodes: NodeBits, undo: bool) {
-        use ProcessAction::{Pause, Restart, Resume, Start, Wipe};
-        // A fault without `for` ends with the run anyway.
-        if undo && self.has_nothing_after(self.t + TOGETHER) {
-            return;
-        }
-        let (action, by) = (self.records[id].fault().action, self.records[id].name().to_owned());
-        let stops = |it: ProcessAction| stops_process(it) || it.takes_host_down();
-        for other in self.records.slots.clone().into_iter().filter(|other| *other != id) {
-            let record = &mut self.records[other];
-            let is_ended = match (record.fault().action, undo) {
-                (Pause, true) => action == Pause,
-                (Pause, false) => ends_process(action) || action == Resume,
-                (down, true) => stops(down) && stops(action),
-                (down, false) => stops(down) && matches!(action, Start | Restart | Wipe),
-            };
-            let is_hit = |it: &&mut Activation| {
-                // A rule such as `resume` is the usual end of a fault without `for`.
-                let is_owed = if undo {
-                    it.state != State::Isolating
-                } else {
-                    it.state == State::Active && it.is_finite()
-                };
-                is_ended && is_owed && it.end.is_none() && it.ends() > self.t + TOGETHER
-            };
-            for it in record.open.iter_mut().filter(is_hit) {
-                if let Some(node) = each(it.nodes & nodes).next() {
-                    let node = &self.file.nodes[node].name;
-                    let flaw = format!("ended early on {node}, with `{by}`, which overlaps it");
-                    it.flaw.get_or_insert(flaw);
-                }
-            }
-        }
     }
 
     /// Records a failed job. With `halts`, its fault may still be in force.
@@ -193,12 +168,6 @@ impl Controller {
     }
 }
 
-/// Whether a node has no process after this action, or another one.
-fn ends_process(action: ProcessAction) -> bool {
-    use ProcessAction::{Downgrade, Remove, Replace, Roll, Stop, Upgrade};
-    action.kills() || matches!(action, Stop | Roll | Upgrade | Downgrade | Remove | Replace)
-}
-
 /// The last job that injects a fault has finished at `t`.
 fn came_into_force(activation: &mut Activation, job: &Job, t: Nanos) {
     activation.since = Some(t);
@@ -214,10 +183,19 @@ fn came_into_force(activation: &mut Activation, job: &Job, t: Nanos) {
 /// The result of a job, for people.
 fn described(job: &Job, node: &str, result: &JobResult) -> String {
     let undone = job.action.undone_by().unwrap_or("undone");
+    let is_kept = matches!(job.overlap, Overlap::StaysDown | Overlap::StaysPaused);
+    let state = if job.overlap == Overlap::StaysDown { "down" } else { "paused" };
     match (result, job.undo) {
         (Err(Failure::Missed(why)), _) if job.via.is_some() => why.clone(),
         (Err(Failure::Missed(why) | Failure::Failed(why) | Failure::Left(why)), _) => {
             format!("{node}: {why}")
+        }
+        (Ok(_), true) if job.overlap == Overlap::ThenPause => {
+            format!("{node} {undone}, and paused")
+        }
+        (Ok(_), true) if is_kept => format!("{node} stays {state} for another fault"),
+        (Ok(_), false) if is_kept => {
+            format!("{node} {} done: it was {state} already", job.action.name())
         }
         (Ok(Some(remark)), _) if job.via.is_some() => remark.clone(),
         (Ok(Some(remark)), true) if job.host.is_some() || job.by_runtime => {

@@ -16,6 +16,7 @@
 //! | `schedule.rs` | starts and ends what is due; `binding.rs` finds the nodes |
 //! | `packets.rs` | follows what the engine reports of rules on packets |
 //! | `faults.rs`, `jobs.rs` | isolates nodes, injects faults, and undoes them |
+//! | `overlap.rs` | keeps a node down or paused until its last fault ends |
 //! | `requests.rs` | switches, adds and removes rules; `replies.rs` confirms that |
 //! | `load.rs` | applies the difference to another file, which `matching.rs` finds |
 //! | `steps/` | takes the steps |
@@ -41,6 +42,7 @@ mod jobs;
 mod load;
 mod matching;
 mod messages;
+mod overlap;
 mod packets;
 pub mod phases;
 mod record;

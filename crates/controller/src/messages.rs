@@ -218,6 +218,13 @@ pub enum Effect {
     Reply(u64, Result<Confirmation, Refusal>),
     /// The rule with this index in the table in force has become active at this time.
     Activated(usize, Nanos),
+    /// Another action has ended a fault on one node, before its rule has undone it.
+    EndedEarly {
+        /// The name of the fault in events.
+        rule: String,
+        /// The name of the node.
+        node: String,
+    },
     /// Print and record an event.
     Event(Happened),
     /// Only record an event.

@@ -48,7 +48,7 @@ impl Host {
             return Ok(simulated.worker());
         }
         let host = Arc::clone(self);
-        match Worker::start(self, nodes, move |job| host.perform(job)) {
+        match Worker::start(self, nodes, move |job| job.carry_out(|part| host.perform(part))) {
             Ok(worker) => Ok(Box::new(worker)),
             Err(e) => Err(Error::new(format!("cannot start a thread for faults ({e})"))),
         }
@@ -158,8 +158,19 @@ mod tests {
     }
 
     fn job(action: ProcessAction) -> Job {
-        let (via, host, undo, by_runtime, keeps_down) = Default::default();
-        Job { fault: 0, activation: 0, action, node: 0, via, host, undo, by_runtime, keeps_down }
+        let (via, host, undo, by_runtime, keeps_down, overlap) = Default::default();
+        Job {
+            fault: 0,
+            activation: 0,
+            action,
+            node: 0,
+            via,
+            host,
+            undo,
+            by_runtime,
+            keeps_down,
+            overlap,
+        }
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use super::span::{Span, Truth};
 use super::spec::{Set, members};
 use super::{Model, Origin, Property, Rule};
-use crate::history::{JobEnd, JobRecord};
+use crate::history::{JobEnd, JobRecord, Process};
 use crate::script::{Mode, Ms};
 use crate::vocabulary::{Harm, harm};
 
@@ -100,6 +100,52 @@ impl Model<'_> {
         }
     }
 
+    /// A node is down until the last fault has ended that keeps it down, and else paused until the
+    /// last pause has. This follows its jobs until one fails, or ends these faults early.
+    pub(super) fn check_process(&mut self, node: usize) {
+        let (history, mut kills, mut pauses) = (self.history, 0, 0);
+        for job in history.jobs.iter().filter(|job| job.node == node) {
+            let count = match harm(job.action) {
+                Harm::Impairs => continue,
+                _ if !self.keeps_out(job) => return,
+                Harm::Pauses => &mut pauses,
+                _ => &mut kills,
+            };
+            *count += if job.undo { -1 } else { 1 };
+            let is_suspending = self.suspensions().any(|span| span.has(job.ordered));
+            let expected = match (kills, pauses) {
+                (1.., _) => Process::Down,
+                (_, 1..) if is_suspending || job.ordered >= self.closing.lo => continue,
+                (_, 1..) => Process::Paused,
+                _ => Process::Runs,
+            };
+            if let Some(state) = job.leaves.filter(|state| *state != expected) {
+                let what = format!("after `{job}` the process is {state:?}, not {expected:?}");
+                self.fail(Property::Undo, job.done, what);
+            }
+        }
+    }
+
+    /// Whether a job belongs to a fault that keeps its node down or paused until it is undone.
+    pub(super) fn keeps_out(&self, job: &JobRecord) -> bool {
+        self.needs_undo(job) && harm(job.action) != Harm::Impairs && job.action != "remove"
+    }
+
+    /// Whether the node of a pause was down from its start until its `end`.
+    pub(super) fn stays_down(&self, pause: &JobRecord, end: Span) -> Truth {
+        let end = end.min(self.closing).wider(self.margin);
+        let is_back_by = |t: Ms| {
+            self.history.jobs.iter().any(|job| {
+                job.node == pause.node
+                    && (pause.ordered..=t).contains(&job.ordered)
+                    && job.done > pause.done
+                    && job.leaves != Some(Process::Down)
+            })
+        };
+        let was_down = pause.action == "pause" && pause.leaves == Some(Process::Down);
+        Truth::of(was_down && !is_back_by(end.lo), !is_back_by(self.awake(end.hi)))
+    }
+
     fn check_undo(&mut self, r: usize, job: usize, end: Span) {
         let own = &self.history.jobs[job];
         let when =
@@ -140,11 +186,12 @@ impl Model<'_> {
             let revives = match (harm(own.action), harm(job.action)) {
                 (Harm::Impairs, _) => false,
                 _ if own.action == "remove" || job.action == "remove" => false,
-                (own, other) if own == other => job.undo,
+                (own, other) if own == other => false,
                 (Harm::Pauses, _) => ["resume", "restart", "wipe"].contains(&job.action),
                 _ => ["start", "restart", "wipe"].contains(&job.action),
             };
-            let may_end = harm(job.action) != Harm::Impairs || job.action == own.action;
+            let may_end = (harm(job.action) != Harm::Impairs || job.action == own.action)
+                && !(self.keeps_out(own) && self.keeps_out(job));
             Truth::of(
                 meets && !is_own && may_end,
                 is_inside && revives && job.result == JobEnd::Done,

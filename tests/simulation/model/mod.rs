@@ -29,7 +29,7 @@ pub(crate) use spec::is_allowed;
 
 use crate::flow::items;
 use crate::history::{History, NEVER, Sent};
-use crate::script::{Input, Mode, Ms, Script};
+use crate::script::{Input, Mode, Ms, NODES, Script};
 use crate::vocabulary::{Harm, allows};
 use raftq_control::api::To;
 use span::{Span, Truth};
@@ -251,6 +251,7 @@ impl<'a> Model<'a> {
     fn check(mut self) -> Vec<Violation> {
         self.check_end();
         self.check_jobs();
+        (0..NODES).for_each(|node| self.check_process(node));
         self.check_packets();
         self.check_groups();
         self.check_result();

@@ -148,11 +148,12 @@ impl Model<'_> {
         ever.min(Truth::of(true, rule.spec.effect != Some(Effect::Lose)))
     }
 
-    /// Whether another job has ended one of its faults.
+    /// Whether another job has ended one of its faults, or kept it from taking effect.
     fn is_overlapped(&self, rule: &Rule) -> Truth {
         let all = rule.activations.iter().filter(|_| !self.is_instant(&rule.spec));
-        let each = all.flat_map(|it| {
-            it.jobs.iter().map(|job| self.overlaps(&self.history.jobs[*job], it.end))
+        let each = all.flat_map(|Activation { jobs, end, .. }| {
+            let jobs = jobs.iter().map(|job| &self.history.jobs[*job]);
+            jobs.map(|job| self.overlaps(job, *end).max(self.stays_down(job, *end)))
         });
         each.max()
             .unwrap_or_default()

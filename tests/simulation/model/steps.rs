@@ -149,6 +149,12 @@ impl Model<'_> {
     /// The nodes that a step may leave out, because another fault has them.
     fn busy_nodes(&self, r: usize, now: Span) -> Set {
         let (jobs, action) = (&self.history.jobs, self.rules[r].spec.action());
+        let spec = &self.rules[r].spec;
+        let overlaps =
+            matches!(action, Some("pause" | "kill" | "crash" | "stop" | "power_failure"))
+                && !spec.is_optional()
+                && self.script.file["optional_steps"] != true;
+        let has_words = spec.has_roles() || spec.what.contains("current");
         let is_busy = |i: &usize| {
             let job = &jobs[*i];
             let undo = jobs[*i..]
@@ -157,7 +163,9 @@ impl Model<'_> {
             let lasts = matches!(harm(job.action), Harm::Ends | Harm::Pauses);
             let until = if lasts { undo.map_or(NEVER, |it| it.done) } else { job.done };
             let is_own = Some(job.action) == action && job.ordered >= now.lo && !self.claimed[*i];
-            !is_own && now.wider(self.margin).meets(Span::new(job.ordered, until))
+            let is_shared =
+                overlaps && self.keeps_out(job) && (job.action == "pause" || !has_words);
+            !is_own && !is_shared && now.wider(self.margin).meets(Span::new(job.ordered, until))
         };
         (0..jobs.len()).filter(is_busy).fold(0, |all, i| all | 1 << jobs[i].node)
     }

@@ -1,7 +1,7 @@
 //! Three nodes, their leader, and the jobs on them. They run no Raft: a leader stays until its
 //! process ends, or the script elects another one.
 
-use crate::history::{History, JobEnd, JobRecord, NEVER};
+use crate::history::{History, JobEnd, JobRecord, NEVER, Process};
 use crate::script::{Mode, Ms, NODES, Script};
 use raftq_controller::job::{Failure, Job, JobResult};
 use raftq_core::rules::table::ProcessAction as Action;
@@ -99,8 +99,15 @@ impl Nodes {
         let done = begins.unwrap_or(now) + takes;
         self.running.push((done, history.jobs.len(), job.clone()));
         let (action, &Job { node, undo, keeps_down, .. }) = (job.action.name(), job);
-        let result = JobEnd::Done;
-        history.jobs.push(JobRecord { action, node, undo, keeps_down, ordered: now, done, result });
+        history.jobs.push(JobRecord {
+            action,
+            node,
+            undo,
+            keeps_down,
+            ordered: now,
+            done,
+            ..JobRecord::default()
+        });
     }
 
     pub(super) fn next_time(&self) -> Ms {
@@ -115,12 +122,21 @@ impl Nodes {
         }
         while let Some(i) = self.running.iter().position(|it| it.0 <= now) {
             let (_, record, job) = self.running.remove(i);
-            let (end, result) = match self.perform(now, &job, history) {
-                Ok(()) => (JobEnd::Done, Ok(None)),
-                Err(why) if job.undo => (JobEnd::Left, Err(Failure::Left(why.into()))),
-                Err(why) => (JobEnd::Failed, Err(Failure::Failed(why.into()))),
+            let result = job.carry_out(|part| match self.perform(now, part, history) {
+                Ok(()) => Ok(None),
+                Err(why) if part.undo => Err(Failure::Left(why.into())),
+                Err(why) => Err(Failure::Failed(why.into())),
+            });
+            history.jobs[record].result = match result {
+                Ok(_) => JobEnd::Done,
+                Err(Failure::Left(_)) => JobEnd::Left,
+                Err(_) => JobEnd::Failed,
             };
-            history.jobs[record].result = end;
+            history.jobs[record].leaves = Some(match self.all[job.node].state {
+                State::Up => Process::Runs,
+                State::Paused => Process::Paused,
+                State::Down | State::Exited(_) | State::Removed => Process::Down,
+            });
             self.results.push_back((job, result));
         }
     }

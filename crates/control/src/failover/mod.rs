@@ -142,6 +142,11 @@ impl FailoverWatch {
         lock(&self.tracker).begin(t, &rule.name, nodes, true);
     }
 
+    /// Another action has ended the fault of a rule on one node.
+    pub(super) fn ended_early(&self, t: Nanos, rule: &str, node: String) {
+        lock(&self.tracker).ended_early(t, rule, node);
+    }
+
     /// Takes in an event of the run.
     pub(super) fn see(&self, happened: &Happened) {
         lock(&self.tracker).see(happened);

@@ -1,7 +1,8 @@
 //! Whether the steps have acted: each in at least one round, unless it is optional.
 
-use super::TOO_BRIEF;
-use crate::{Controller, Record};
+use super::SKIPPED;
+use crate::Controller;
+use crate::record::RuleId;
 use raftq_core::rules::table::steps::{Act, Step, Wait};
 use raftq_results::gap::{Gap, Missing};
 use raftq_results::obligations::{Declared, Obligations};
@@ -20,11 +21,14 @@ impl Controller {
         let acting =
             steps.iter().enumerate().filter(|(_, step)| step.act.is_some() && !step.pauses_load());
         let seen: Vec<_> = acting.map(|(i, step)| (step, self.has_acted(i, step))).collect();
-        let acted: HashSet<_> =
-            seen.iter().filter(|(_, seen)| seen.is_ok()).map(|(step, _)| declared(step)).collect();
-        if self.steps.done_at.is_some() && acted.is_empty() && !seen.is_empty() {
+        let has_none_acted = !seen.is_empty() && seen.iter().all(|(_, seen)| seen.is_err());
+        if self.steps.done_at.is_some() && has_none_acted {
             return vec![Gap::new(Missing::Fault, "no step has acted on a packet or a node", span)];
         }
+        let whole = seen.into_iter().map(|(step, seen)| (step, seen.and(self.had_all_nodes(step))));
+        let seen: Vec<_> = whole.collect();
+        let acted: HashSet<_> =
+            seen.iter().filter(|(_, seen)| seen.is_ok()).map(|(step, _)| declared(step)).collect();
         for (step, seen) in seen {
             let declared = declared(step);
             let seen = if acted.contains(&declared) { Ok(()) } else { seen };
@@ -48,7 +52,7 @@ impl Controller {
             Some(Act::Rule(rule, _)) if !self.records[self.steps.rules[rule]].totals.has_acted => {
                 "acted on no packet"
             }
-            Some(Act::Fault { fault, .. }) if is_void(&self.records[self.steps.faults[fault]]) => {
+            Some(Act::Fault { fault, .. }) if self.is_void(self.steps.faults[fault]) => {
                 "was ended before its fault began"
             }
             // A fault that has failed has a gap of its own.
@@ -56,10 +60,16 @@ impl Controller {
         };
         Err(format!("the step `{}` {why}", step.name))
     }
-}
 
-/// Whether the fault of a step has done nothing, and has no gap of its own for that.
-fn is_void(record: &Record) -> bool {
-    let was_too_brief = record.closed.iter().any(|it| it.flaw.as_deref() == Some(TOO_BRIEF));
-    record.totals.faults == 0 || (was_too_brief && record.spec.is_optional)
+    fn had_all_nodes(&self, step: &Step) -> Result<(), String> {
+        let Some(Act::Fault { fault, .. }) = step.act else { return Ok(()) };
+        let Some(names) = self.steps.skipped.get(&self.steps.faults[fault]) else { return Ok(()) };
+        Err(format!("the step `{}` skipped {names}: {SKIPPED}", step.name))
+    }
+
+    /// Whether the fault of a step has done nothing, and has no gap of its own for that.
+    fn is_void(&self, id: RuleId) -> bool {
+        let record = &self.records[id];
+        record.totals.faults == 0 || (self.steps.too_brief.contains(&id) && record.spec.is_optional)
+    }
 }

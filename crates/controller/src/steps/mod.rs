@@ -10,6 +10,7 @@ mod waits;
 use super::activation::{Activation, Binding, Cause, End, Plan, State, Target};
 use super::binding::choice;
 use super::job::Job;
+use super::overlap::Outage;
 use super::record::{Records, RuleId};
 use super::{Controller, Effect, Ending, WAITING_MAX};
 use raftq_common::time::Nanos;
@@ -17,15 +18,19 @@ use raftq_core::packet::{LinkId, NodeId};
 use raftq_core::rules::Table;
 use raftq_core::rules::host_faults::HostFault;
 use raftq_core::rules::table::binding::Bound;
-use raftq_core::rules::table::steps::{Act, Bindings, Step, Wait};
+use raftq_core::rules::table::steps::{Act, Bindings, Step, Wait, Who};
 use raftq_core::rules::table::{Event, Fault, NodeBits, ProcessAction, ResolvedSides};
 use raftq_results::event::Happened;
 use raftq_results::gap::Missing;
+use std::collections::HashMap;
 use std::sync::Arc;
 use waits::Waiting;
 
 /// The flaw of a fault that had no time to act.
 const TOO_BRIEF: &str = "was ended before it was in force: give the step a `for`";
+
+/// Why a fault has left out a node.
+const SKIPPED: &str = "down, paused or in a slow action";
 
 /// The state of the steps.
 pub(super) struct Sequence {
@@ -51,6 +56,10 @@ pub(super) struct Sequence {
     has_removed: bool,
     /// The steps that had no nodes.
     left_out: Vec<usize>,
+    /// The faults that have left out some of their nodes, with the names of these.
+    skipped: HashMap<RuleId, String>,
+    /// The faults that were ended before they were in force.
+    too_brief: Vec<RuleId>,
     /// Whether the remaining steps are left out.
     is_stopped: bool,
     done_at: Option<Nanos>,
@@ -73,6 +82,8 @@ impl Sequence {
             last_wait: None,
             has_removed: false,
             left_out: Vec::new(),
+            skipped: HashMap::new(),
+            too_brief: Vec::new(),
             is_stopped: false,
             done_at: file.steps.is_empty().then_some(Nanos::ZERO),
         }
@@ -236,11 +247,11 @@ impl Controller {
                 let links = sides.links(&bindings);
                 (!links.is_empty()).then(|| self.begin_rule(*rule, links, None)).is_some()
             }
-            Some(Act::Fault { fault, nodes, via }) => {
+            Some(Act::Fault { fault, nodes: who, via }) => {
                 let via = via.as_ref().map(|it| it.bits(&bindings, 0));
-                let nodes = if via == Some(0) { 0 } else { nodes.bits(&bindings, 0) };
+                let nodes = if via == Some(0) { 0 } else { who.bits(&bindings, 0) };
                 let via = via.map(|bits| bits.trailing_zeros() as usize);
-                self.begin_fault(self.steps.faults[*fault], nodes, via)
+                self.begin_fault(self.steps.faults[*fault], who, nodes, via)
             }
             Some(Act::PauseLoad) => {
                 self.effects.push(Effect::PauseLoad(true));
@@ -260,17 +271,26 @@ impl Controller {
 
     /// Does a fault to those of these nodes that can suffer it now, and returns whether there are
     /// any. With `via`, that node is only asked for it.
-    fn begin_fault(&mut self, id: RuleId, nodes: NodeBits, via: Option<usize>) -> bool {
+    fn begin_fault(&mut self, id: RuleId, who: &Who, wanted: NodeBits, via: Option<usize>) -> bool {
         use ProcessAction::{Add, AddLearner, Promote, Remove, Resume, Start};
-        let fault = self.records[id].fault();
+        let (fault, is_optional) = (self.records[id].fault(), self.records[id].spec.is_optional);
         let revives = matches!(fault.action, Start | Resume | Add | AddLearner | Promote);
         self.steps.has_removed |= fault.action == Remove && via.is_some();
-        let up = nodes & !self.nodes_out();
+        // A role such as `leader` does not mean a node that is down.
+        let is_in_vain = !who.set.words.is_empty() && wanted & !self.kept(Outage::Down) == 0;
+        let overlaps = Outage::of(fault.action).is_some() && !is_optional && !is_in_vain;
+        let up = wanted & !self.nodes_out(|other| !overlaps || Outage::of(other).is_none());
         let is_for_next_start = up == 0 && is_on_disk(fault);
-        let nodes = if revives || is_for_next_start || via.is_some() { nodes } else { up };
+        let nodes = if revives || is_for_next_start || via.is_some() { wanted } else { up };
         // The window is another one if the adapter does not offer the action.
         if nodes == 0 || !fault.window.by_switch() {
             return false;
+        }
+        let skipped = wanted & !nodes & !self.nodes_out(|other| other == Remove);
+        if skipped != 0 {
+            let names = self.node_names(skipped).join(", ");
+            self.remark(id, &format!("skips {names}: {SKIPPED}"));
+            self.steps.skipped.insert(id, names);
         }
         let activation =
             Activation::new(self.t, Target::Nodes, Cause::Step, Plan::new(self.t, None));
@@ -278,19 +298,20 @@ impl Controller {
         true
     }
 
-    /// The nodes that are down or paused by a fault, or in the middle of a slow one.
-    fn nodes_out(&self) -> NodeBits {
-        let takes_out =
-            |action: ProcessAction| action.undone_by().is_some() && !action.impairs_host();
-        let down = self.records.open().filter(|(record, it)| {
-            let lasts = it.is_on_nodes() && it.state != State::Ending && it.via.is_none();
+    /// The nodes that are down or paused by such an action, or in the middle of a slow one.
+    fn nodes_out(&self, counts: impl Fn(ProcessAction) -> bool) -> NodeBits {
+        let takes_out = |action: ProcessAction| {
+            action.undone_by().is_some() && !action.impairs_host() && counts(action)
+        };
+        let down = self.records.open().filter(|(record, fault)| {
+            let lasts = fault.is_on_nodes() && fault.state != State::Ending && fault.via.is_none();
             lasts && takes_out(record.fault().action)
         });
-        let slow = self.jobs.iter().filter(|it| it.is_slow() && it.via.is_none());
-        let slow = slow.filter(|job| !is_maintenance(job.action));
-        down.map(|(_, it)| it.nodes)
+        let slow = self.jobs.iter().filter(|job| job.is_slow() && job.via.is_none());
+        let slow = slow.filter(|job| !is_maintenance(job.action) && counts(job.action));
+        down.map(|(_, fault)| fault.keeps.unwrap_or(fault.nodes))
             .chain(slow.map(|job| 1 << job.node))
-            .fold(0, |all, it| all | it)
+            .fold(0, |all, nodes| all | nodes)
     }
 
     /// Ends the rule or the fault of a step, if it is in force.
@@ -322,6 +343,7 @@ impl Controller {
         if had_no_time || self.jobs_of(id).any(changes_host) {
             for it in &mut self.records[id].open {
                 it.flaw = Some(TOO_BRIEF.into());
+                self.steps.too_brief.push(id);
             }
         }
         self.end_where(id, End::Completed, |_| true);

@@ -32,8 +32,8 @@ const DOWN_MIN: Nanos = Nanos::from_secs(1);
 pub(super) struct Fault {
     pub(super) name: String,
     is_rule: bool,
-    /// Whether a `start` or a `resume` of its nodes ends it.
-    is_of_process: bool,
+    /// `start` or `resume`, if that action on its nodes heals it.
+    healed_by: Option<ProcessAction>,
     nodes: Vec<String>,
     /// The nodes on which it is not over yet.
     pending: Vec<String>,
@@ -97,7 +97,7 @@ impl Tracker {
 
     /// Follows the ends of rules, and the faults of nodes.
     pub(super) fn see(&mut self, Happened { t, rule, nodes, fact, .. }: &Happened) {
-        use ProcessAction::{Resume, Start};
+        use ProcessAction::{Pause, Resume, Start};
         let named = |name: &str| ProcessAction::each().find(|it| it.name() == name);
         let revives = |name: &str| matches!(named(name), Some(Start | Resume));
         // A node may answer before its worker reports that the action is done.
@@ -106,9 +106,8 @@ impl Tracker {
         {
             for &i in self.active.values() {
                 let fault = &mut self.faults[i];
-                let is_down =
-                    fault.is_of_process && fault.pending.iter().any(|it| nodes.contains(it));
-                if (*undo && fault.name == *rule) || (is_down && revives(action)) {
+                let is_down = fault.pending.iter().any(|node| nodes.contains(node));
+                if (*undo && fault.name == *rule) || (is_down && fault.healed_by == named(action)) {
                     fault.healed.get_or_insert(*t);
                 }
             }
@@ -119,17 +118,12 @@ impl Tracker {
             {
                 self.begin(*t, rule, nodes.clone(), false);
             }
-            Some(Fact::Done { action, undo: false, failed: false }) if revives(action) => {
-                let is_down = |i: &&usize| self.faults[**i].is_of_process;
-                let down: Vec<usize> = self.active.values().filter(is_down).copied().collect();
-                for i in down {
-                    self.end_on(*t, i, nodes);
-                }
-            }
             Some(Fact::Done { action, undo, failed }) => {
                 let Some(&i) = self.active.get(rule) else { return };
                 let action = named(action);
-                self.faults[i].is_of_process = action.is_some_and(|it| !it.impairs_host());
+                let of_process = action.filter(|action| !action.impairs_host());
+                self.faults[i].healed_by =
+                    of_process.map(|action| if action == Pause { Resume } else { Start });
                 if *undo || *failed || action.and_then(ProcessAction::undone_by).is_none() {
                     self.end_on(*t, i, nodes);
                 }
@@ -143,6 +137,14 @@ impl Tracker {
                 }
             }
             _ => {}
+        }
+    }
+
+    /// Another action has ended the fault of a rule on one node.
+    pub(super) fn ended_early(&mut self, t: Nanos, rule: &str, node: String) {
+        if let Some(&i) = self.active.get(rule) {
+            self.faults[i].healed.get_or_insert(t);
+            self.end_on(t, i, &[node]);
         }
     }
 

@@ -91,12 +91,27 @@ fn a_kill_lasts_until_its_node_is_started() {
     see(&mut tracker, 1, "kill", done("kill"));
     report(&mut tracker, 2, "?cc");
     see(&mut tracker, 4, "again", Fact::Ordered { action: "start".into(), undo: false });
+    tracker.ended_early(s(5), "kill", "a".into());
     see(&mut tracker, 5, "again", done("start"));
     report(&mut tracker, 6, "ccc");
     let writes = Writes { succeeded: vec![(0.5, 0.6), (1.0, 4.0), (2.0, 2.5)], outages: vec![] };
     let [row] = &tracker.rows(s(9), Some(&writes), None)[..] else { panic!("{tracker:?}") };
     let times = [row.lasted, row.elected, row.first_write, row.all_back];
     assert_eq!(times, [Took(4.0), Took(1.0), Took(1.5), Took(1.0)]);
+}
+
+#[test]
+fn a_pause_outlasts_a_start_but_not_a_restart() {
+    let mut tracker = tracker();
+    for (t, action, undo) in [(1, "pause", false), (2, "start", false), (8, "pause", true)] {
+        if undo {
+            tracker.ended_early(s(4), "pause", "a".into());
+        }
+        see(&mut tracker, t, action, Fact::Ordered { action: action.into(), undo });
+        see(&mut tracker, t, action, Fact::Done { action: action.into(), undo, failed: false });
+    }
+    let [row] = &tracker.rows(s(9), None, None)[..] else { panic!("{tracker:?}") };
+    assert_eq!(row.lasted, Took(3.0));
 }
 
 #[test]
