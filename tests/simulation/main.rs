@@ -10,6 +10,7 @@ mod flow;
 mod generate;
 mod history;
 mod model;
+mod outcomes;
 mod real;
 mod reduce;
 mod script;

@@ -1,7 +1,7 @@
 //! What was planned and not done, as a function of the records.
 
-use super::activation::{Activation, End, Shortfall, Target};
-use super::record::{Origin, Presence, Record, Switch};
+use super::activation::{Activation, Cause, End, Shortfall, Target};
+use super::record::{Missed, Origin, Presence, Record, Switch};
 use super::{Controller, Ending};
 use raftq_common::time::Nanos;
 use raftq_results::gap::{Gap, Missing};
@@ -17,7 +17,7 @@ impl Controller {
         for record in self.records.all() {
             gaps.extend(record.failures.iter().cloned());
             if !record.spec.is_optional {
-                gaps.extend(self.gap_of(record));
+                gaps.extend(self.crossed(record).or_else(|| self.gap_of(record)));
             }
         }
         gaps
@@ -28,7 +28,10 @@ impl Controller {
         let by_activation = || record.closed.iter().find_map(|it| self.gap_in(record, it));
         let is_judged = !record.spec.is_of_step && record.presence != Presence::Replaced;
         if self.phase.ending().is_none() || !is_judged {
-            let is_flawed = |it: &&Activation| it.flaw.is_some();
+            // A load that replaces a rule does not excuse what had gone wrong before.
+            let is_flawed = |closed: &&Activation| {
+                matches!(closed.shortfall(), Some(Shortfall::Flawed(_) | Shortfall::Late(_)))
+            };
             return self.gap_in(record, record.closed.iter().find(is_flawed)?);
         }
         if !record.totals.has_acted && has_to_have_acted(record) {
@@ -47,6 +50,20 @@ impl Controller {
             return Some(self.gap_of_run(Missing::Match, &cause));
         }
         by_activation().or_else(|| self.missed(record)).or_else(|| self.left_out(record))
+    }
+
+    /// The gap of a partition that was not tight, because a hold came first.
+    fn crossed(&self, record: &Record) -> Option<Gap> {
+        // Steps release held messages into a `cut` on purpose, to order them.
+        let is_meant = record.spec.is_of_step && record.spec.rule.as_ref()?.keeps_held;
+        let (name, count) = (record.name(), record.totals.crossed);
+        (count > 0 && !is_meant).then(|| {
+            let cause = format!(
+                "`{name}` did not stop {count} packets: a `hold` or `late` took them first, and \
+                 released them during the partition; list the partition before that rule"
+            );
+            self.gap_of_run(Missing::Fault, &cause)
+        })
     }
 
     fn is_interrupted(&self) -> bool {
@@ -106,7 +123,7 @@ impl Controller {
         } else if record.awaits_trigger(self.t) {
             "its packet did not come"
         } else if let Some((.., why)) = record.totals.missed {
-            why
+            why.text()
         } else if record.agenda.next.is_none() && record.was_switched {
             "its time passed while it was switched off"
         } else if record.agenda.next.is_some_and(|next| next.end <= self.t) {
@@ -122,7 +139,7 @@ impl Controller {
         let span = (it.since.unwrap_or(it.began).min(it.end?.0), it.end?.0);
         let (missing, what) = match it.shortfall()? {
             Shortfall::Flawed(flaw) => (Missing::Fault, flaw),
-            _ if record.was_switched => return None,
+            _ if is_excused(record, it) => return None,
             Shortfall::Idle => {
                 let (from, to) = (seconds(span.0), seconds(span.1));
                 (Missing::Match, format!("acted on no packet from {from} to {to}"))
@@ -150,13 +167,23 @@ impl Controller {
     }
 
     fn missed(&self, record: &Record) -> Option<Gap> {
-        let (_, at, why) = record.totals.missed.filter(|_| !record.was_switched)?;
-        let what = format!("did not start at {:.1} s: {why}", at.as_secs_f64());
+        let (_, at, why) = record.totals.missed?;
+        // A load cannot tell these from the starts that a switch has skipped, or made up for.
+        let is_switched = record.switch != Switch::Auto || record.has_switched_starts;
+        if why == Missed::BeforeLoad && is_switched {
+            return None;
+        }
+        let what = format!("did not start at {:.1} s: {}", at.as_secs_f64(), why.text());
         Some(self.counted_gap(record, Missing::Fault, &what, (at, at)))
     }
 
     fn left_out(&self, record: &Record) -> Option<Gap> {
-        let is_excused = record.was_switched || self.is_interrupted();
+        let spec = &record.spec;
+        let has_timetable = spec.on().is_none() && !spec.is_triggered() && !spec.is_unlimited();
+        let is_excused = record.origin == Origin::Client
+            || record.switch != Switch::Auto
+            || (record.has_switched_starts && !has_timetable)
+            || self.is_interrupted();
         (self.starts_left(record) > 0 && !is_excused).then(|| {
             let what =
                 if record.agenda.started == 0 { "was never done" } else { "came too seldom" };
@@ -198,6 +225,17 @@ impl Controller {
     fn gap_of_run(&self, missing: Missing, cause: &str) -> Gap {
         Gap::new(missing, format!("{cause}; {OPTIONAL}"), (0.0, self.t.as_secs_f64()))
     }
+}
+
+/// Whether the user has caused the shortfall of an activation that no switch has ended.
+fn is_excused(record: &Record, activation: &Activation) -> bool {
+    // `auto` may leave it no more than a moment.
+    let is_remainder = activation.plan.is_partial
+        && record.has_switched_starts
+        && activation.shortfall() == Some(Shortfall::Idle);
+    // The `--for` of a trigger only limits its wait.
+    let is_wait = activation.target == Target::Trigger && activation.cause == Cause::Switch;
+    record.origin == Origin::Client || is_remainder || is_wait
 }
 
 /// False for a rule that a load has removed before it could act: only its starts are missing.

@@ -2,7 +2,7 @@
 
 use super::activation::{Activation, Cause, End, Plan, Target};
 use super::matching::{Match, keep_numbers, matches};
-use super::record::{Agenda, Origin, Presence, Record, RuleId, Switch};
+use super::record::{Agenda, Missed, Origin, Presence, Record, RuleId, Switch};
 use super::schedule::{fault_length, next_start, plan_of, rejoin, skip_current};
 use super::spec::{self, Spec};
 use super::{Controller, Effect, Refusal, table};
@@ -11,9 +11,6 @@ use raftq_core::rules::Table;
 use raftq_core::rules::table::RULES_MAX;
 use std::collections::HashSet;
 use std::sync::Arc;
-
-/// Why a start of a loaded rule is missed.
-const PASSED: &str = "its time, which counts from the start of raftq, passed before it was loaded";
 
 impl Controller {
     pub(super) fn load(&mut self, call: u64, table: &Table) -> Result<(), Refusal> {
@@ -84,6 +81,7 @@ impl Controller {
             let stays_off = matches!(record.presence, Presence::Removed(_))
                 && matches!(record.switch, Switch::Off { .. })
                 && record.spec.fault.is_some();
+            record.has_switched_starts |= record.switch != Switch::Auto;
             record.switch = if stays_off { record.switch } else { Switch::Auto };
             record.presence = Presence::Listed;
             record.next_generation();
@@ -131,6 +129,7 @@ impl Controller {
         let (own, former) = (self.records[id].continuity, &mut self.records[old]);
         let (switch, was_switched, continuity) =
             (former.switch, former.was_switched, former.continuity);
+        let has_switched_starts = former.has_switched_starts;
         let armed =
             former.placed().filter(|_| switch == Switch::On && former.awaits_trigger(self.t));
         let left = armed.map(|it| it.is_finite().then(|| it.plan.end().saturating_sub(self.t)));
@@ -141,6 +140,7 @@ impl Controller {
         record.next_generation();
         record.origin = Origin::Edit;
         record.was_switched |= was_switched;
+        record.has_switched_starts |= has_switched_starts;
         if let Switch::Off { .. } = switch {
             record.switch = Switch::Off { rearms: false };
         } else if let Some(left) = left.filter(|_| record.spec.is_triggered())
@@ -157,7 +157,8 @@ impl Controller {
             return self.end_where(id, End::Overruled, |_| true);
         }
         let is_hidden = record.is_hidden();
-        record.presence = Presence::Removed(record.starts_left(self.t));
+        let left = if is_hidden { 0 } else { record.starts_left(self.t) };
+        record.presence = Presence::Removed(left);
         if is_hidden {
             record.switch = Switch::Auto;
         }
@@ -169,7 +170,10 @@ impl Controller {
         let record = &mut self.records[id];
         (record.agenda.postponed, record.agenda.is_partial) = (0, false);
         // The user may have corrected a time that had passed.
-        record.totals.missed.take_if(|(.., why)| *why == PASSED || record.agenda.started == 0);
+        record
+            .totals
+            .missed
+            .take_if(|(.., why)| *why == Missed::BeforeLoad || record.agenda.started == 0);
         record.set_next(record.covering(Nanos::ZERO).filter(|_| record.agenda.started == 0));
         for it in record.open.clone() {
             let is_timed_here = it.binding.is_some() || it.is_on_nodes();
@@ -207,7 +211,7 @@ impl Controller {
         let Some(first) = first.filter(|it| it.start <= t) else { return miss_owed(record, t) };
         let passed = record.starts_between(first, record.agenda.next);
         if !record.spec.is_unlimited() {
-            record.miss(passed, first.start, PASSED);
+            record.miss(passed, first.start, Missed::BeforeLoad);
         }
         passed_text(record, passed, first.start, t)
     }
@@ -229,7 +233,7 @@ fn miss_owed(record: &mut Record, t: Nanos) -> Option<String> {
     let owed = record.starts_between(first, None).checked_sub(done + ahead).filter(|n| *n > 0)?;
     let mut periods = std::iter::successors(Some(first), |it| record.covering(it.end));
     let due = periods.find(|it| it.number >= done)?.start;
-    record.miss(owed, due, PASSED);
+    record.miss(owed, due, Missed::BeforeLoad);
     passed_text(record, owed, due, t)
 }
 

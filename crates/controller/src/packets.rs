@@ -2,7 +2,7 @@
 //! table in force, which may be older than the records.
 
 use super::activation::{Activation, Cause, End, Plan, Shortfall, State, Target};
-use super::record::{Presence, Record, RuleId};
+use super::record::{Missed, Presence, Record, RuleId};
 use super::table::{Entry, Version};
 use super::{Controller, Effect, facts};
 use raftq_common::number::to_u16;
@@ -201,7 +201,7 @@ impl Controller {
         self.ended_in_engine(id, at, if is_replaced { End::Overruled } else { End::Removed });
         let record = &mut self.records[id];
         record.totals.counts = RuleTally::default();
-        let (RuleTally { matched, acted, leaked }, name) = (counts.tally(), &record.spec.name);
+        let (RuleTally { matched, acted, leaked, .. }, name) = (counts.tally(), &record.spec.name);
         if let times @ 1.. = counts.activations.get() {
             let counts = format!("{matched} matched, {acted} acted, {leaked} leaked");
             let line = format!("rule \"{name}\" was active {times}x: {counts}");
@@ -231,6 +231,7 @@ impl Controller {
 /// Gives the active activation its share of the rule's counts.
 fn count(record: &mut Record, tally: RuleTally) {
     let counts = tally.since(record.totals.counts);
+    record.totals.crossed = record.totals.crossed.max(tally.crossed);
     // On a fleet, a short activation may be over on one host before it is known of all.
     record.totals.has_acted |= counts.acted > 0 && !record.spec.is_triggered();
     if let Some(&Activation { serial, .. }) = record.in_engine() {
@@ -242,7 +243,7 @@ fn count(record: &mut Record, tally: RuleTally) {
 fn take_counts(record: &mut Record, serial: u32, cut_short: bool) -> Fact {
     let has_chance = record.spec.rule.as_ref().is_some_and(Rule::is_random);
     let activation = record.activation(serial);
-    let RuleTally { matched, acted, leaked } = activation.counts;
+    let RuleTally { matched, acted, leaked, .. } = activation.counts;
     if activation.target == Target::Packets {
         activation.has_acted |= acted > 0 || (has_chance && matched > 0);
     }
@@ -256,13 +257,14 @@ fn take_counts(record: &mut Record, serial: u32, cut_short: bool) -> Fact {
 /// The plan of the period in which the engine is at `at`. Moves the rule's agenda behind it.
 fn timed_plan(record: &mut Record, rule: &Rule, at: Nanos) -> Plan {
     let Some(period) = rule.window.covering(at) else { return Plan::new(at, None) };
+    let is_partial = record.has_switched_starts && period.start <= record.listed_at;
     let next = record.agenda.next.filter(|next| next.number <= period.number);
     if let Some(next) = next.filter(|_| rule.window == record.window()) {
         let missed = (period.number - next.number).saturating_sub(record.agenda.is_partial.into());
-        record.miss(missed, next.start, "raftq did not run then");
+        record.miss(missed, next.start, Missed::Starved);
         record.set_next(record.covering(period.end));
     }
-    Plan { ready: at, limit: period.end, ..Plan::new(period.start, None) }
+    Plan { ready: at, limit: period.end, is_partial, ..Plan::new(period.start, None) }
 }
 
 /// The plan of the next activation by an event, or with `offset` of an earlier one.

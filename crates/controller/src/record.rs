@@ -30,6 +30,8 @@ pub struct Record {
     pub(super) switch: Switch,
     /// Whether the user has ever overruled its file.
     pub(super) was_switched: bool,
+    /// Whether a switch has added or skipped a start, or reset their count.
+    pub(super) has_switched_starts: bool,
     /// The index of its fault in all tables.
     pub(super) slot: u16,
     pub(super) continuity: Continuity,
@@ -99,6 +101,30 @@ pub(super) struct Agenda {
     pub(super) needs_rearming: bool,
 }
 
+/// Why a start did not come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Missed {
+    BeforeLoad,
+    WaitedTooLong,
+    AfterLateStart,
+    Starved,
+    Suspended,
+}
+
+impl Missed {
+    pub(super) const fn text(self) -> &'static str {
+        match self {
+            Self::BeforeLoad => {
+                "its time, which counts from the start of raftq, passed before it was loaded"
+            }
+            Self::WaitedTooLong => "it had to wait too long",
+            Self::AfterLateStart => "an earlier start was late",
+            Self::Starved => "raftq did not run then",
+            Self::Suspended => "its time passed while raftq was stopped",
+        }
+    }
+}
+
 /// Sums over all activations, also those that the record no longer keeps.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Totals {
@@ -111,11 +137,13 @@ pub(super) struct Totals {
     /// The closed activations that are no longer kept: as planned, and not.
     pub(super) forgotten: [u64; 2],
     /// The starts that were missed, with the time of the first one and its cause.
-    pub(super) missed: Option<(u64, Nanos, &'static str)>,
+    pub(super) missed: Option<(u64, Nanos, Missed)>,
     /// Whether its current version has acted.
     pub(super) has_acted: bool,
     /// How often a client has added it without that.
     pub(super) idle_additions: u64,
+    /// How many segments have crossed its partition after a hold.
+    pub(super) crossed: u64,
     /// The engine's counts at the end of the last activation.
     pub(super) counts: RuleTally,
     pub(super) first_start: Option<Nanos>,
@@ -148,6 +176,7 @@ impl Records {
             listed_at: Nanos::ZERO,
             switch: Switch::Auto,
             was_switched: false,
+            has_switched_starts: false,
             slot,
             continuity: Continuity { id: Some(to_u32(id.0)), ..Continuity::default() },
             revision: 0,
@@ -289,7 +318,7 @@ impl Record {
     }
 
     /// Records starts that did not come, of which the first was planned for this time.
-    pub(super) fn miss(&mut self, count: u64, at: Nanos, why: &'static str) {
+    pub(super) fn miss(&mut self, count: u64, at: Nanos, why: Missed) {
         if count > 0 {
             self.totals.missed.get_or_insert((0, at, why)).0 += count;
         }

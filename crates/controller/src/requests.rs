@@ -48,6 +48,7 @@ impl Controller {
             To::Off => self.switch_off(id),
             To::Auto => self.switch_to_auto(id),
         }
+        self.records[id].has_switched_starts |= to == To::On;
         self.tables.is_outdated |= self.records[id].spec.rule.is_some();
         Ok(())
     }
@@ -61,6 +62,9 @@ impl Controller {
         self.end_where(id, End::Overruled, |it| it.cause == Cause::Switch);
         let record = &mut self.records[id];
         let former = std::mem::replace(&mut record.switch, Switch::Auto);
+        let was_due = record.covering(Nanos::ZERO).is_some_and(|first| first.start <= self.t);
+        record.has_switched_starts |=
+            former != Switch::Auto && (was_due || record.agenda.started > 0);
         if former == (Switch::Off { rearms: true }) {
             record.agenda = Agenda { postponed: record.agenda.postponed, ..Agenda::default() };
             record.continuity.skips_until = Nanos::ZERO;
@@ -227,6 +231,7 @@ impl Controller {
             }
             if record.presence == Presence::Listed {
                 (record.presence, record.was_switched) = (Presence::Hidden, true);
+                record.has_switched_starts = true;
                 self.tables.is_outdated |= record.spec.rule.is_some();
                 self.switch_off(id);
             }

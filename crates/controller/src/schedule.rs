@@ -2,7 +2,7 @@
 //! rules whose links depend on roles.
 
 use super::activation::{Activation, Binding, Cause, End, Plan, State, Target};
-use super::record::{Record, RuleId};
+use super::record::{Missed, Record, RuleId};
 use super::{Controller, Mode};
 use raftq_common::number::to_u32;
 use raftq_common::time::Nanos;
@@ -52,7 +52,7 @@ impl Controller {
         let plan = plan_of(record, next, t);
         if plan.limit <= t || record.window().until <= t {
             let later = record.covering(t);
-            record.miss(record.starts_between(next, later), next.start, "it had to wait too long");
+            record.miss(record.starts_between(next, later), next.start, Missed::WaitedTooLong);
             return record.set_next(later);
         }
         if self.has_to_wait(id, next) {
@@ -215,7 +215,7 @@ fn postpone_passed(record: &mut Record, period: table::Activation, t: Nanos) {
     record.agenda.postponed = record.agenda.postponed.saturating_add(to_u32(passed));
     let next = record.start_after(t);
     let left = next.map_or(0, |next| record.starts_between(next, None));
-    record.miss(owed.saturating_sub(left), period.end, "an earlier start was late");
+    record.miss(owed.saturating_sub(left), period.end, Missed::AfterLateStart);
     record.set_next(next);
 }
 

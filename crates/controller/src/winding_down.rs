@@ -1,7 +1,7 @@
 //! Undoes all faults, because the run ends or raftq is about to be stopped by Ctrl-Z.
 
 use super::activation::{Activation, End, State};
-use super::record::{Record, RuleId};
+use super::record::{Missed, Record, RuleId};
 use super::schedule::{rejoin, skip_current};
 use super::{Controller, Ending};
 use raftq_common::time::Nanos;
@@ -93,7 +93,7 @@ impl Controller {
                     None => rejoin(record, self.t),
                 }
                 let missed = record.starts_between(passed, record.agenda.next);
-                record.miss(missed, passed.start, "its time passed while raftq was stopped");
+                record.miss(missed, passed.start, Missed::Suspended);
             }
             self.rearm(id);
         }

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 /// What a host has counted since the start. Links without packets are left out.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Counted {
-    rules: Vec<[u64; 6]>,
+    rules: Vec<[u64; 7]>,
     links: Vec<(u16, [u64; 7])>,
     #[serde(default)]
     ports: Vec<(u16, [u64; 4])>,
@@ -67,7 +67,7 @@ impl Counted {
 pub(super) fn add_up(hosts: &[&Counted], counters: &Counters, arrived: &Arrived) {
     for (i, rule) in counters.rules.iter().enumerate() {
         let all = hosts.iter().filter_map(|host| host.rules.get(i));
-        let mut sum = [0_u64; 6];
+        let mut sum = [0_u64; 7];
         for counts in all {
             for (place, (sum, count)) in sum.iter_mut().zip(counts).enumerate() {
                 *sum = match place {
@@ -132,7 +132,7 @@ mod tests {
     #[test]
     fn hosts_are_added_up_and_times_are_the_first_and_the_last() {
         let one = Counted {
-            rules: vec![[5, 4, at(Nanos(30)), at(Nanos(70)), 2, 1]],
+            rules: vec![[5, 4, at(Nanos(30)), at(Nanos(70)), 2, 1, 3]],
             links: vec![(1, [10, 900, 4, 0, 0, 12, 950])],
             ports: vec![(1, [1, 0, 9, 1]), (1, [2, 1, 4, 0])],
             totals: (0..18).collect(),
@@ -140,16 +140,16 @@ mod tests {
             arrived: Some([20, 1, 0, 0]),
         };
         let other = Counted {
-            rules: vec![[7, 0, at(Nanos(10)), at(Nanos(40)), 1, 0]],
+            rules: vec![[7, 0, at(Nanos(10)), at(Nanos(40)), 1, 0, 0]],
             links: vec![(2, [3, 60, 0, 0, 1, 3, 60])],
             arrived: None,
             ..one.clone()
         };
-        let quiet = Counted { rules: vec![[0; 6]], links: Vec::new(), ..Counted::default() };
+        let quiet = Counted { rules: vec![[0; 7]], links: Vec::new(), ..Counted::default() };
         let (counters, arrived) = (Counters::new(1, 4), Arrived::new(4));
         add_up(&[&one, &other, &quiet], &counters, &arrived);
         let rule = counters.rules[0].each().map(Count::get);
-        assert_eq!(rule, [12, 4, at(Nanos(10)), at(Nanos(70)), 2, 1]);
+        assert_eq!(rule, [12, 4, at(Nanos(10)), at(Nanos(70)), 2, 1, 3]);
         assert_eq!(counters.link(LinkId(1)).each().map(Count::get), [10, 900, 4, 0, 0]);
         assert_eq!(counters.link(LinkId(1)).ports.read(), [3, 1, 9, 1]);
         assert_eq!(arrived.link(LinkId(2)).map(Count::get), [3, 60]);

@@ -407,7 +407,7 @@ impl Rule {
         self.armed = None;
     }
 
-    /// A reason for the result to name the rule, which `optional` and a switch excuse.
+    /// A reason for the result to name the rule, which `optional` excuses.
     fn falls_short(&mut self, truth: Truth, why: &'static str) {
         self.gaps.push((truth, why));
     }

@@ -2,7 +2,7 @@
 
 use super::span::{Span, Truth};
 use super::spec::{Roles, Set, Spec, link};
-use super::{Activation, Model, Origin, Property};
+use super::{Activation, Model, Origin, Property, Rule};
 use crate::history::{JobEnd, JobRecord, NEVER, Packet};
 use crate::script::{Ms, NODES};
 use crate::vocabulary::{Effect, Harm, harm};
@@ -255,6 +255,31 @@ impl Model<'_> {
             next = rule.successor.filter(|_| rule.origin == Origin::File);
         }
         end.wider(self.history.jitter)
+    }
+
+    /// Whether a packet was sent and delivered during a partition, because a rule had held it.
+    pub(super) fn is_crossed(&self, rule: &Rule) -> Truth {
+        let has = |effect| self.rules.iter().any(|other| other.spec.effect == Some(effect));
+        let is_open = has(Effect::Unknown);
+        if rule.spec.effect != Some(Effect::Drop) || !(has(Effect::Hold) || is_open) {
+            return Truth::No;
+        }
+        let is_certain = !is_open && !has(Effect::Accept) && !rule.spec.has("where");
+        let crosses = |activation: &Activation, packet: &Packet| {
+            let Some(arrived) = packet.arrived else { return Truth::No };
+            let end = activation.end.min(self.closing);
+            let is_within = |when: Span| when.is_between(activation.start, end);
+            let is_inside = is_within(Span::new(packet.sent, arrived).wider(self.margin));
+            self.selects(&rule.spec, activation, packet)
+                .min(is_within(self.time_of(packet)))
+                .min(is_within(Span::at(arrived).wider(self.history.jitter)))
+                .min(Truth::of(true, is_certain && is_inside == Truth::Yes))
+        };
+        let packets = self.history.packets.iter();
+        let each = packets.flat_map(|packet| {
+            rule.activations.iter().map(move |activation| crosses(activation, packet))
+        });
+        each.max().unwrap_or_default()
     }
 
     /// A `drop` or a crash that begins also drops the packets that are held.

@@ -49,6 +49,7 @@ impl Model<'_> {
                 && gaps.len() == 1
                 && history.exit_code != 3
                 && self.rules[r].gaps.iter().all(|it| it.0 == Truth::No)
+                && self.is_crossed(&self.rules[r]) == Truth::No
                 && of_run.0 == Truth::No
             {
                 wrong.push((Property::MissingGap, "the exit code has to be 3".into()));
@@ -122,13 +123,21 @@ impl Model<'_> {
         } else {
             spec.next_start(rule.cursor).is_some()
         };
+        let has_timetable = spec.is_timed() && spec.is_finite() && !spec.is_triggered();
+        let is_owed = match rule.switch {
+            To::Auto => Truth::of(true, has_timetable || !rule.was_switched),
+            // A fault follows its file again after `on`.
+            To::On => Truth::of(spec.fault.is_some(), false),
+            To::Off => Truth::No,
+        };
         let left = Truth::of((left && is_counted) || rule.armed.is_some(), left && is_counted);
         let is_certain = Truth::of(
             true,
             rule.origin == Origin::File && self.interrupted_at() > self.history.end,
         );
         self.rules[r].falls_short(cut.min(counts).min(is_certain), "was cut short");
-        self.rules[r].falls_short(left.min(counts).min(is_certain), "has activations left");
+        self.rules[r]
+            .falls_short(left.min(is_owed).min(counts).min(is_certain), "has activations left");
     }
 
     fn has_acted(&self, rule: &Rule, it: &Activation) -> Truth {
@@ -182,13 +191,19 @@ impl Model<'_> {
                 NEVER_ACTED,
             ),
             (self.is_overlapped(rule), "was ended by another fault"),
+            (self.is_crossed(rule), "was crossed by held packets"),
             (Truth::of(rule.was_edited || !is_plain, false), "was changed by a load"),
         ];
-        if !rule.was_switched {
+        if rule.origin == Origin::File {
             let limit = Truth::of(true, is_plain && self.history.stops.is_empty());
             all.extend(rule.gaps.iter().map(|it| (it.0.min(limit), it.1)));
             let is_edit = self.rules.iter().any(|it| it.successor == Some(r));
-            if spec.is_finite() && !spec.is_triggered() && rule.removed.is_none() && !is_edit {
+            if spec.is_finite()
+                && !spec.is_triggered()
+                && rule.removed.is_none()
+                && !is_edit
+                && !rule.was_switched
+            {
                 let passed = spec.schedule(0).filter(|it| it.lo < rule.cursor).count();
                 let truth = Truth::of(passed > rule.activations.len(), true).min(limit);
                 all.push((truth, "has starts that a load has moved into the past"));
@@ -196,9 +211,12 @@ impl Model<'_> {
             for it in &rule.activations {
                 let is_whole = !it.is_cut
                     && it.end.hi < self.closing.lo.max(self.forced_end().lo.min(self.history.end));
+                let is_remainder = !it.is_by_switch
+                    && spec.covering(it.due).is_some_and(|planned| planned.lo < it.due);
+                let is_excusable = rule.was_switched && (is_remainder || spec.is_triggered());
                 let counts = Truth::of(
                     it.is_counted || it.end.lo <= self.history.end + SHORT_MAX,
-                    is_whole && it.is_counted,
+                    is_whole && it.is_counted && !is_excusable,
                 );
                 all.push((self.has_acted(rule, it).not().min(counts).min(limit), IDLE));
                 let is_clipped =
@@ -254,7 +272,7 @@ impl Model<'_> {
         let none = rules().map(|it| self.has_ever_acted(it).not()).min();
         let is_odd = rules().any(|rule| {
             !rule.is_predictable()
-                || self.is_overlapped(rule) != Truth::No
+                || self.is_overlapped(rule).max(self.is_crossed(rule)) != Truth::No
                 || (rule.spec.fault.is_some()
                     && rule.activations.iter().any(|it| it.has_acted != Truth::Yes))
         });

@@ -75,8 +75,8 @@ impl Stop {
             self.messages.extend_from_slice(messages);
             first..end
         });
-        let (due, own, by) = (Nanos::MAX, Nanos::MAX, Some(STOPPED));
-        let keep = Keep { facts, due, own, by, rule: None, trim: false, ordered: true };
+        let (arrived, due, own, by) = (Nanos::MAX, Nanos::MAX, Nanos::MAX, Some(STOPPED));
+        let keep = Keep { facts, arrived, due, own, by, rule: None, trim: false, ordered: true };
         Decision { verdict: Verdict::Hold(keep), facts: Some(facts), ..Decision::foreign() }
     }
 

@@ -27,6 +27,9 @@ pub struct RuleCounts {
     pub activations: Count,
     /// Segments of unknown senders that passed while this rule was cutting off their receiver.
     pub leaked: Count,
+    /// Segments that it would have dropped, but that an earlier rule held, and released while this
+    /// one was still active.
+    pub crossed: Count,
 }
 
 /// The values of [`RuleCounts`] at one moment.
@@ -38,6 +41,9 @@ pub struct RuleTally {
     pub acted: u64,
     /// [`RuleCounts::leaked`].
     pub leaked: u64,
+    /// [`RuleCounts::crossed`].
+    #[serde(default)]
+    pub crossed: u64,
 }
 
 impl RuleTally {
@@ -48,6 +54,7 @@ impl RuleTally {
             matched: self.matched.saturating_sub(earlier.matched),
             acted: self.acted.saturating_sub(earlier.acted),
             leaked: self.leaked.saturating_sub(earlier.leaked),
+            crossed: self.crossed.saturating_sub(earlier.crossed),
         }
     }
 }
@@ -204,9 +211,9 @@ impl Totals {
 impl RuleCounts {
     /// All of them.
     #[must_use]
-    pub fn each(&self) -> [&Count; 6] {
-        let Self { matched, acted, first, last, activations, leaked } = self;
-        [matched, acted, first, last, activations, leaked]
+    pub fn each(&self) -> [&Count; 7] {
+        let Self { matched, acted, first, last, activations, leaked, crossed } = self;
+        [matched, acted, first, last, activations, leaked, crossed]
     }
 
     /// Its values now.
@@ -216,6 +223,7 @@ impl RuleCounts {
             matched: self.matched.get(),
             acted: self.acted.get(),
             leaked: self.leaked.get(),
+            crossed: self.crossed.get(),
         }
     }
 

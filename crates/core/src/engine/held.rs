@@ -28,6 +28,8 @@ const OFTEN: usize = 64;
 pub struct Held {
     /// When it leaves.
     pub due: Nanos,
+    /// When the rules judged it.
+    pub arrived: Nanos,
     /// Order of arrival; packets with equal due times leave in this order.
     pub seq: u64,
     /// Which packet it is.

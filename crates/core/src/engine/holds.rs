@@ -3,10 +3,12 @@
 //! They are among the other held packets, and never due. The end of a hold makes them due at once.
 //! Later packets of their flow are due at their own time, but not before them.
 
+use super::flows::Flows;
 use super::held::Held;
 use super::layout::Step;
-use super::{Engine, order};
-use crate::rules::table::{Event, Until};
+use super::matching::matches;
+use super::{Engine, Prepared, order};
+use crate::rules::table::{Action, Event, Until};
 use crate::time::Nanos;
 use std::cmp::Reverse;
 
@@ -70,6 +72,12 @@ impl Engine {
         if !self.held.iter().any(ended) {
             return;
         }
+        let start = self.start.unwrap_or_default();
+        for held in self.held.iter().filter(|held| ended(held)) {
+            if let Some(rule) = crossed_partition(plan, held, flows, start) {
+                plan.counters.rules[usize::from(rule)].crossed.add(held.facts.segments.into());
+            }
+        }
         let layout = &plan.layout;
         self.held.rearrange(|all| {
             for &rule in &plan.holding {
@@ -101,6 +109,27 @@ impl Engine {
             }
         });
     }
+}
+
+/// The active rule that would have dropped a packet on arrival, if no rule had held it.
+fn crossed_partition(plan: &Prepared, held: &Held, flows: &Flows, start: Nanos) -> Option<u16> {
+    let (layout, facts) = (&plan.layout, &held.facts);
+    let mut at = layout.begin(facts);
+    let step = |rule: u16| &layout.steps[usize::from(rule)];
+    let is_partition = |index: u16| {
+        let rule = &plan.table.rules[usize::from(index)];
+        let filter = &rule.filter;
+        let takes_all = filter.chance.is_none()
+            && filter.message.is_none()
+            && filter.first.is_none()
+            && filter.every_nth.is_none();
+        let rejects = matches!(rule.actions.last(), Some(Action::Reject(_)));
+        takes_all && (rejects || layout.drops(index, facts))
+    };
+    std::iter::from_fn(|| layout.next_open(facts, &mut at))
+        .filter(|rule| matches(step(*rule), facts, flows, start))
+        .take_while(|rule| !step(*rule).accepts)
+        .find(|rule| is_partition(*rule) && start + step(*rule).since <= held.arrived)
 }
 
 /// Reverses the order in which a rule's packets leave. `all` is in order of arrival.

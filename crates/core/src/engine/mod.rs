@@ -331,9 +331,9 @@ impl Engine {
         let (Keep { facts, .. }, Changes { slot, mark }) = (keep, changes);
         // A trimmed packet is a bare acknowledgement, which passes a new drop of data.
         let facts = Facts { data: facts.data && !keep.trim, ..facts };
-        let Keep { due, own, by, ordered, .. } = keep;
+        let Keep { arrived, due, own, by, ordered, .. } = keep;
         let (seq, rule) = (self.seq, (keep.rule, self.tables));
-        let held = Held { due, seq, token, facts, own, by, rule, slot, mark, ordered };
+        let held = Held { due, arrived, seq, token, facts, own, by, rule, slot, mark, ordered };
         let counters = &self.plan.counters;
         if self.held.push(held).is_err() {
             counters.totals.overflow.add(1);
@@ -370,7 +370,8 @@ impl Engine {
         let ordered = due == Nanos::MAX;
         let own = keep.map_or(now, |keep| keep.own) + after;
         let (seq, rule, slot, mark) = (self.seq, (None, self.tables), None, None);
-        let held = Held { due, seq, token, facts, own, by, rule, slot, mark, ordered };
+        let held =
+            Held { due, arrived: now, seq, token, facts, own, by, rule, slot, mark, ordered };
         if self.held.push(held).is_err() {
             self.plan.counters.totals.copies_lost.add(1);
             return Err(Full);

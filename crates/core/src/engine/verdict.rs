@@ -53,6 +53,8 @@ pub struct HalfKnown {
 pub struct Keep {
     /// What rules matched on.
     pub facts: Facts,
+    /// When the rules judged it.
+    pub arrived: Nanos,
     /// When it is due; [`Nanos::MAX`]: when a rule releases it, or an earlier packet of its flow.
     pub due: Nanos,
     /// When it would be due if no earlier packet of its flow were held.

@@ -284,7 +284,8 @@ impl Engine {
         let own = now + walk.delay;
         let by = walk.rule.filter(|_| matches!(walk.end, End::Hold | End::Late));
         let (facts, rule) = (*facts, walk.rule);
-        let keep = |due| Keep { facts, due, own, by, rule, trim: false, ordered: true };
+        let keep =
+            |due| Keep { facts, arrived: now, due, own, by, rule, trim: false, ordered: true };
         if by.is_some() {
             return Some(Keep { own: Nanos::MAX, ..keep(Nanos::MAX) });
         }
