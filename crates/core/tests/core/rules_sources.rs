@@ -210,3 +210,19 @@ fn a_loaded_random_group_gets_the_nodes_that_the_unchanged_ones_leave() {
         assert!(new.len() == 3 && !new.contains(&kept[0]), "seed {seed}, {of}: {new:?}");
     }
 }
+
+#[test]
+fn quorums_that_do_not_fit_the_voters_are_named() {
+    let warnings = |elect: u32, commit: u32| {
+        let protocol = format!(
+            "{{ protocol: {{ framing: json-lines, all: {{ term: term }}, kind: {{ field: type, \
+             values: {{ beat: heartbeat }} }}, quorums: {{ elect: {elect}, commit: {commit} }} }},"
+        );
+        let text = CLUSTER.replacen('{', &protocol, 1) + "rules: []\n";
+        rules::compile("rules", &text, &[]).expect("it is valid").warnings.render(false)
+    };
+    assert!(warnings(9, 2).contains("are impossible among 2 voters"));
+    assert!(warnings(2, 3).contains("are impossible among 2 voters"));
+    assert!(warnings(1, 2).contains("do not intersect"));
+    assert!(!warnings(2, 1).contains("quorums"));
+}

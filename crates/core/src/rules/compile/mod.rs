@@ -135,7 +135,7 @@ pub(super) fn table(
     }
     table.extend(rules_of_steps);
     let stated_start = |(i, entry)| Some((name_of(entry, i), times::stated_start(entry, clock)?));
-    Some(Table {
+    let table = Table {
         steps,
         nodes: nodes.clone(),
         optional_nodes,
@@ -155,7 +155,9 @@ pub(super) fn table(
         random_groups: sets.random,
         phases: phases.into_vec(),
         probe: file.probe.clone(),
-    })
+    };
+    protocol::warn_of_quorums(&table, cluster, sink);
+    Some(table)
 }
 
 /// Compiles every rule as far as possible. Without a cluster there are no sets, but everything else

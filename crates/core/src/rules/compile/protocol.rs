@@ -1,6 +1,8 @@
 //! The Raft protocol that a rule file names.
 
+use crate::membership::Quorums;
 use crate::rules::file::{At, Cluster};
+use crate::rules::table::Table;
 use crate::wire::message::PREFIX_MAX;
 use crate::wire::{Protocol, protocols};
 use crate::yaml::diagnostic::{Diagnostic, Sink, Span, quote};
@@ -44,6 +46,25 @@ impl DeclaredProtocol {
         let help = format!("add `protocol:` to `cluster`: one of {words}, or a description");
         self.has_no_protocol.then(|| Diagnostic::error(wrong).at(span).help(help))
     }
+}
+
+/// Warns of declared quorums that these voters cannot form, or that need not share a voter. It is
+/// no error, because a file need not list all members.
+pub(crate) fn warn_of_quorums(table: &Table, cluster: &Cluster, sink: &mut Sink) {
+    let membership = table.membership();
+    let Some((quorums, protocol)) = membership.quorums.zip(cluster.protocol) else { return };
+    let (Quorums { elect, commit }, voters) = (quorums, membership.size());
+    let (what, help) = if elect.max(commit) > voters {
+        ("are impossible", "no quorum may exceed the voters: correct it, or list all members")
+    } else if !quorums.intersect(voters) && !protocol.value.quirks.named_groups {
+        ("do not intersect", "`elect` plus `commit`, and twice `elect`, have to exceed the voters")
+    } else {
+        return;
+    };
+    let message =
+        format!("quorums of {elect} to elect and {commit} to commit {what} among {voters} voters");
+    let warning = Diagnostic::warning(message).at(protocol.span);
+    sink.push(warning.field("cluster.protocol.quorums").help(help));
 }
 
 pub(crate) fn wrong_group(group: &At<String>, spoken: DeclaredProtocol) -> Option<Diagnostic> {

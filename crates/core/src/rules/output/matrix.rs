@@ -298,6 +298,10 @@ fn describe(table: &Table, rule: &Rule, number: usize) -> String {
     };
     line("when", rule.on.as_ref().map_or_else(|| when(&rule.window), |it| on(it, &rule.window)));
     line("links", rule.sides.as_ref().map_or_else(|| links(table, rule), |s| sides(table, s)));
+    let has_roles = |open: &&OpenSides| !(open.from.words.is_empty() && open.to.words.is_empty());
+    if let Some(words) = rule.words.as_ref().filter(has_roles).filter(|_| rule.sides.is_none()) {
+        line("roles", format!("{}; the nodes above are only an example", sides(table, words)));
+    }
     let conditions = conditions(table, rule);
     if !conditions.is_empty() {
         line("where", conditions);
