@@ -119,7 +119,7 @@ fn feed(decoder: &mut dyn Decoder, way: Way, bytes: &[u8], at_once: usize) {
                     assert!(len > shown.len() && len <= KEPT_MAX, "{len} of {}", shown.len());
                     need = len;
                 }
-                Step::Lost(why) => {
+                Step::Lost(why) | Step::Mismatch(why) => {
                     assert!(!why.is_empty());
                     decoder.lose(way);
                     lost = true;

@@ -5,7 +5,7 @@ use raftq_common::Error;
 use raftq_common::time::Nanos;
 use raftq_core::observe::{Doubts, adopted_term, member_text};
 use raftq_core::packet::Endpoint;
-use raftq_core::wire::{Coverage, Entry, Group, Kind, Member, Message, Protocol};
+use raftq_core::wire::{Cause, Coverage, Entry, Group, Kind, Member, Message, Protocol};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
@@ -128,8 +128,8 @@ impl Decoded {
     /// Why it does not read everything, if it does not.
     pub(super) fn flaw(&self) -> Option<String> {
         let Coverage { lost, last_lost, .. } = self.coverage;
-        let lost = last_lost.filter(|why| lost > 0 && !why.contains("missing"));
-        self.doubts.causes().into_iter().next().or(lost.map(str::to_owned))
+        let lost = last_lost.filter(|why| lost > 0 && *why != Cause::Missing);
+        self.doubts.causes().into_iter().next().or(lost.map(|why| why.text().to_owned()))
     }
 
     /// The sums, the leaders, and why something was not understood.

@@ -81,7 +81,7 @@ impl CoverageOutcome {
             lost,
             percent_of_time: (share * 1000.0).round() / 10.0,
             unread_bytes: unread,
-            why: last_lost,
+            why: last_lost.map(raftq_core::wire::Cause::text),
             misread,
             doubts: watched.doubts.clone(),
             unaccounted: balance

@@ -37,6 +37,12 @@ impl Fate {
         }
     }
 
+    /// Whether the remark continues its word without a comma, as in "held until".
+    pub(crate) fn takes_remark_as_object(self) -> bool {
+        let (Self::Judged(verdict) | Self::Stalled(verdict)) = self else { return false };
+        matches!(verdict, Verdict::Hold(_) | Verdict::Reject(_))
+    }
+
     /// When it is due, if it is held for a time.
     #[must_use]
     pub fn due(self) -> Option<Nanos> {

@@ -243,8 +243,7 @@ impl<W: Write> SimulationOutput for Writer<W> {
         }
         let mut words = fate.word().to_owned();
         if !remark.is_empty() {
-            let held = fate.word() == "held" || fate.word() == "rejected";
-            let between = if held { " " } else { ", " };
+            let between = if fate.takes_remark_as_object() { " " } else { ", " };
             let _ = write!(words, "{between}{remark}");
         }
         if let Some(rule) = rule {

@@ -40,21 +40,34 @@ pub(super) fn is_tls(bytes: &[u8]) -> bool {
     matches!(bytes, [0x16 | 0x17, 3, 1..=3, ..])
 }
 
-/// Whether a cause says nothing about what a connection carries.
-pub(super) fn may_hide_raft(cause: &str) -> bool {
-    let all = [
-        TLS,
-        "compressed",
-        "the decoder program",
-        TOO_LARGE,
-        MISSING,
-        TOO_MUCH,
-        STOPPED,
-        BEHIND,
-        OLDER,
-        EVICTED,
-    ];
-    all.iter().any(|start| cause.starts_with(start))
+/// Why bytes of a connection were not read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cause {
+    /// Some were not seen.
+    Missing,
+    /// The connection is older than raftq.
+    Older,
+    /// They are plain, and not of the protocol. No other cause shows that a connection is not Raft.
+    Mismatch(&'static str),
+    /// Any other reason, such as encryption or a limit.
+    Unreadable(&'static str),
+}
+
+impl Cause {
+    /// The reason, for people.
+    #[must_use]
+    pub const fn text(self) -> &'static str {
+        match self {
+            Self::Missing => MISSING,
+            Self::Older => OLDER,
+            Self::Mismatch(why) | Self::Unreadable(why) => why,
+        }
+    }
+
+    /// Whether it says nothing about what a connection carries.
+    pub(super) const fn may_hide_raft(self) -> bool {
+        !matches!(self, Self::Mismatch(_))
+    }
 }
 
 /// Bytes of one link that may have had Raft messages, and were not read.

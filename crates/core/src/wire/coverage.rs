@@ -1,6 +1,6 @@
 //! How much of the traffic was read.
 
-use super::balance::may_hide_raft;
+use super::balance::Cause;
 use super::message::Kind;
 use raftq_common::number::is_zero;
 
@@ -23,7 +23,7 @@ pub struct Coverage {
     pub lost: u64,
     /// The reason of the last loss; not in a record.
     #[serde(skip)]
-    pub last_lost: Option<&'static str>,
+    pub last_lost: Option<Cause>,
     /// How often the framing was found again, or for the first time after joining in the middle.
     pub regained: u64,
     /// Directions whose framing is lost now.
@@ -48,7 +48,7 @@ impl Coverage {
     pub(super) fn add_connection(&mut self, one: &Self) {
         if one.whole_flows == 0
             || one.all_messages() > 0
-            || one.last_lost.is_some_and(may_hide_raft)
+            || one.last_lost.is_some_and(Cause::may_hide_raft)
         {
             self.last_lost = one.last_lost.or(self.last_lost);
             return self.add(one);

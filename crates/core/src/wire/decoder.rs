@@ -96,8 +96,12 @@ pub enum Step {
     Need(usize),
     /// This many bytes from the same position are to be skipped; most may not have arrived yet.
     Skip(u64),
-    /// These bytes are invalid here: the framing of this direction is lost, for this reason.
+    /// These bytes cannot be read, for this reason: the framing of this direction is lost, and what
+    /// follows is a gap.
     Lost(&'static str),
+    /// These bytes are not of the protocol. If they are the first ones of their connection, that
+    /// carries no Raft. Anywhere else the framing is lost.
+    Mismatch(&'static str),
 }
 
 /// Receives every message, with those of its entries whose hash is known.

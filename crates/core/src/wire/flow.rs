@@ -1,6 +1,6 @@
 //! One connection: the layers of its two directions, and which of their bytes are accounted for.
 
-use super::balance::{self, Unread};
+use super::balance::{self, Cause, Unread};
 use super::coverage::Coverage;
 use super::decoder::{Decoder, Shared, Way};
 use super::framing::{Framing, Reading};
@@ -71,7 +71,7 @@ pub(super) struct Flow {
     pub(super) is_udp: bool,
     pub(super) opened: Option<Nanos>,
     /// Why its beginning may not have been seen.
-    pub(super) joined: &'static str,
+    pub(super) joined: Cause,
     /// The last time anything was seen of it.
     pub(super) seen: Nanos,
     pub(super) ended: Option<Nanos>,
@@ -160,9 +160,10 @@ impl Flow {
             it.decrypt(way, &[], &mut |plain| framing.take(plain, &mut reading));
         }
         if let Some(why) = decryptor.as_mut().and_then(|it| it.failure.take()) {
-            coverage.last_lost = Some(why);
+            coverage.last_lost = Some(Cause::Unreadable(why));
             // The framing has only noticed that bytes are missing.
-            framing.cause = framing.cause.filter(|it| *it != balance::MISSING).or(Some(why));
+            framing.cause =
+                framing.cause.filter(|cause| *cause != Cause::Missing).or(coverage.last_lost);
             known.explanations.iter_mut().for_each(Vec::clear);
             known.explain(|| why.to_owned());
         }
@@ -209,7 +210,10 @@ impl Flow {
         stream.release();
         let (decoder, coverage) = (&mut *self.decoder, &mut self.coverage);
         let emit = &mut |_: &Message, _: &[Entry]| ();
-        framing.release(why, &mut Reading { at, way, decoder, known, coverage, emit });
+        framing.release(
+            Cause::Unreadable(why),
+            &mut Reading { at, way, decoder, known, coverage, emit },
+        );
     }
 
     /// How much was read of it so far.
@@ -248,7 +252,7 @@ impl Flow {
             let cause = match direction.framing.cause {
                 _ if is_other && only_raft && link.is_some() => balance::UNDESCRIBED,
                 _ if is_other => continue,
-                Some(cause) => cause,
+                Some(cause) => cause.text(),
                 None if self.is_waiting() => balance::NO_SECRET,
                 None if self.decoder.stuck(way) > 0 => balance::PROGRAM_WAITS,
                 None => balance::MISSING,
@@ -274,7 +278,7 @@ impl Flow {
         let causes = || framings().filter_map(|it| it.cause);
         let begins_otherwise = self.coverage.read + self.coverage.skipped == 0
             && causes().next().is_some()
-            && !causes().any(balance::may_hide_raft);
+            && !causes().any(Cause::may_hide_raft);
         self.coverage.all_messages() == 0
             && (begins_otherwise || framings().any(|it| it.has_other_protocol))
     }

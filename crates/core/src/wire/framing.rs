@@ -1,7 +1,7 @@
 //! The read state of one direction: bytes kept for an incomplete message, bytes to skip, and
 //! whether the framing is lost.
 
-use super::balance::{self, is_tls};
+use super::balance::{self, Cause, is_tls};
 use super::coverage::Coverage;
 use super::decoder::{Decoder, KEPT_MAX, Shared, Step, Unframed, Way};
 use super::message::{Entry, Kind, Message};
@@ -63,13 +63,13 @@ pub(super) struct Framing {
     done: u64,
     disowned: u64,
     /// Why the first bytes that are not accounted for were not read.
-    pub(super) cause: Option<&'static str>,
+    pub(super) cause: Option<Cause>,
     pub(super) has_other_protocol: bool,
 }
 
 impl Framing {
     /// Begins the direction: with its first byte, or for this reason in the middle.
-    pub(super) fn begin(&mut self, joined: Option<&'static str>, reading: &mut Reading<'_>) {
+    pub(super) fn begin(&mut self, joined: Option<Cause>, reading: &mut Reading<'_>) {
         if self.state != State::Absent {
             return;
         }
@@ -134,7 +134,7 @@ impl Framing {
     }
 
     /// Gives up the kept bytes, and frees their memory.
-    pub(super) fn release(&mut self, why: &'static str, reading: &mut Reading<'_>) {
+    pub(super) fn release(&mut self, why: Cause, reading: &mut Reading<'_>) {
         if self.state == State::Read {
             self.lose(why, reading);
         }
@@ -150,7 +150,7 @@ impl Framing {
                     self.pass_over(missing, reading);
                 } else {
                     reading.coverage.unread += missing;
-                    self.lose(balance::MISSING, reading);
+                    self.lose(Cause::Missing, reading);
                 }
             }
             (Piece::Gap(missing), State::Lost) => {
@@ -182,7 +182,7 @@ impl Framing {
             }
             return;
         };
-        if self.cause == Some(balance::OLDER) && is_early(self.searched) {
+        if self.cause == Some(Cause::Older) && is_early(self.searched) {
             self.done += self.passed + before.len() as u64;
             self.cause = None;
         }
@@ -199,12 +199,13 @@ impl Framing {
         reading.coverage.skipped += len;
     }
 
-    fn lose(&mut self, why: &'static str, reading: &mut Reading<'_>) {
+    fn lose(&mut self, why: Cause, reading: &mut Reading<'_>) {
         self.cause.get_or_insert(why);
         self.count_time(reading.at, reading.coverage);
         (self.state, self.since) = (State::Lost, reading.at);
         reading.coverage.lost += 1;
         reading.coverage.last_lost = Some(why);
+        let why = why.text();
         reading.known.explain(|| format!("{why}; the rest is read from the next certain message"));
         reading.coverage.unread += self.kept.len() as u64;
         self.kept.clear();
@@ -284,7 +285,7 @@ impl Framing {
             known.unread(balance::TOO_LARGE);
         }
         if let Some(why) = known.unread.take() {
-            self.cause.get_or_insert(why);
+            self.cause.get_or_insert(Cause::Unreadable(why));
             self.disowned += if let Step::Took(len) = step { len } else { bytes.len() } as u64;
         }
         match step {
@@ -301,13 +302,18 @@ impl Framing {
                 self.skip = len;
                 bytes
             }
-            Step::Lost(why) => {
-                self.cause = self.cause.or(is_tls(bytes).then_some(balance::TLS));
-                self.lose(why, reading);
+            Step::Mismatch(why) if !is_tls(bytes) => {
+                self.lose(Cause::Mismatch(why), reading);
+                bytes
+            }
+            Step::Lost(why) | Step::Mismatch(why) => {
+                self.cause =
+                    self.cause.or(is_tls(bytes).then_some(Cause::Unreadable(balance::TLS)));
+                self.lose(Cause::Unreadable(why), reading);
                 bytes
             }
             _ => {
-                self.lose("its decoder does not keep its promise", reading);
+                self.lose(Cause::Unreadable("its decoder does not keep its promise"), reading);
                 bytes
             }
         }

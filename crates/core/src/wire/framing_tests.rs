@@ -51,7 +51,7 @@ fn run(
         coverage: &mut coverage,
         emit: &mut |_, _| (),
     };
-    framing.begin((!first).then_some(balance::OLDER), &mut reading);
+    framing.begin((!first).then_some(Cause::Older), &mut reading);
     for piece in pieces {
         framing.take(*piece, &mut reading);
     }
@@ -116,6 +116,24 @@ fn bytes_that_make_no_sense_and_broken_promises_lose_the_thread() {
     ] {
         let (seen, coverage) = run(true, &[step], &[], &[bytes("aaa")]);
         assert_eq!(seen, ["aaa", "lose"], "{step:?}");
-        assert_eq!((coverage.last_lost, coverage.unread), (Some(why), 3), "{step:?}");
+        assert_eq!(
+            (coverage.last_lost, coverage.unread),
+            (Some(Cause::Unreadable(why)), 3),
+            "{step:?}"
+        );
+    }
+}
+
+#[test]
+fn only_a_mismatch_of_plain_bytes_shows_another_protocol() {
+    for (step, text, other_flows) in [
+        (Step::Mismatch("TLS is only its first word"), "aaa", 1),
+        (Step::Mismatch("nonsense"), "\x16\x03\x01", 0),
+        (Step::Lost("a new cause"), "aaa", 0),
+        (Step::Took(0), "aaa", 0),
+    ] {
+        let (mut all, (_, one)) = (Coverage::default(), run(true, &[step], &[], &[bytes(text)]));
+        all.add_connection(&Coverage { whole_flows: 1, ..one });
+        assert_eq!((all.other_flows, all.lost), (other_flows, 1 - other_flows), "{step:?}");
     }
 }

@@ -51,7 +51,7 @@ mod stream_tests;
 mod test_driver;
 pub mod tls;
 
-pub use balance::{Balance, Unread};
+pub use balance::{Balance, Cause, Unread};
 pub use coverage::Coverage;
 pub use decoder::{Connection, Decoder, Emit, Shared, Step, Way};
 pub use invariants::{Invariant, Invariants};

@@ -10,7 +10,7 @@
 //! bytes that one direction may keep (`stream.rs`, [`super::decoder::KEPT_MAX`]), and for all of
 //! these bytes together ([`KEPT_ALL_MAX`]).
 
-use super::balance::{self, Balance, Unread};
+use super::balance::{self, Balance, Cause, Unread};
 use super::coverage::Coverage;
 use super::decoder::{Connection, Shared, Way};
 use super::fit::Tracker;
@@ -92,7 +92,7 @@ pub struct Reader {
     /// When raftq had reset all connections, if it has.
     reset: Option<Nanos>,
     /// Why the beginning of a connection may not have been seen.
-    joined: &'static str,
+    joined: Cause,
     /// The ports of `peers` at which a message was read.
     raft_ports: FxHashSet<u16>,
     /// The connection and the direction of the last segment.
@@ -121,7 +121,7 @@ impl Reader {
             balance: Balance::default(),
             start: Nanos::ZERO,
             reset: None,
-            joined: balance::OLDER,
+            joined: Cause::Older,
             raft_ports: FxHashSet::with_capacity_and_hasher(peers.len(), FxBuildHasher),
             last: None,
             kept: 0,
@@ -257,7 +257,7 @@ impl Reader {
             }
             self.retire(&flow, now);
         }
-        (self.joined, self.last) = (cause, None);
+        (self.joined, self.last) = (Cause::Unreadable(cause), None);
         self.by_ends.clear();
         self.kept = 0;
     }
@@ -355,7 +355,7 @@ impl Reader {
         if let Some(index) = known.or_else(|| self.longest_silent()) {
             let former = std::mem::replace(&mut self.flows[index], flow);
             if known.is_none() && former.ended.is_none() {
-                self.joined = balance::EVICTED;
+                self.joined = Cause::Unreadable(balance::EVICTED);
             }
             self.by_ends.remove(&former.ends);
             self.by_ends.insert(ends, index);

@@ -171,7 +171,7 @@ fn bytes_missing_in_a_copy_are_lost_and_reading_continues_after_them() {
     assert_eq!(bench.say(142, &heartbeat(4)), [4]);
     let Coverage { lost, regained, read, unread, last_lost, .. } = bench.coverage();
     assert_eq!((lost, regained, read, unread), (1, 1, 42, 14));
-    assert_eq!(last_lost, Some("bytes are missing"));
+    assert_eq!(last_lost, Some(Cause::Missing));
 }
 
 #[test]
@@ -228,7 +228,7 @@ fn after_raftq_stood_aside_nothing_waits_behind_the_gap() {
     assert_eq!(origin.opened, None, "its SYN may have passed unseen");
     let coverage = bench.coverage();
     assert_eq!((coverage.flows, coverage.lost_now), (2, 0));
-    assert_eq!(coverage.last_lost, Some("raftq was stopped"));
+    assert_eq!(coverage.last_lost.map(Cause::text), Some("raftq was stopped"));
     assert_eq!((coverage.read_ns, coverage.there_ns), (0, 20_000_000_000), "both ways, unread");
 }
 
@@ -289,4 +289,15 @@ fn entries_that_are_too_large_to_be_compared_are_a_gap() {
     bench.say(100, &append);
     assert_eq!(bench.decoded.len(), 1);
     assert_eq!(bench.reader.balance().unread[0].cause, balance::TOO_LARGE);
+}
+
+#[test]
+fn a_limit_at_the_first_bytes_is_a_gap_and_another_protocol_is_none() {
+    let endless = [b"raftq-node/1 ".as_slice(), &[b'x'; 2_000]].concat();
+    for (first, gaps) in [(endless.as_slice(), 1), (b"SSH-2.0\r\n", 0)] {
+        let mut bench = Bench::new();
+        bench.dial(PEER.port, 99);
+        assert_eq!(bench.say(100, first), NONE);
+        assert_eq!(bench.reader.balance().unread.len(), gaps);
+    }
 }

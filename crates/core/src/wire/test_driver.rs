@@ -86,7 +86,7 @@ impl<D: Decoder> Driven<D> {
                     at += here as usize;
                     self.skips[way.index()] = len - here;
                 }
-                Step::Lost(why) => {
+                Step::Lost(why) | Step::Mismatch(why) => {
                     self.gap(way);
                     self.lost[way.index()] = Some(why);
                     return Vec::new();

@@ -91,7 +91,7 @@ impl Embedded {
                 None => Step::Lost("a line without an end"),
             };
         }
-        Step::Lost("neither a preamble nor a frame")
+        Step::Mismatch("neither a preamble nor a frame")
     }
 
     fn frame(&mut self, bytes: &[u8], known: &mut Shared, emit: Emit<'_>) -> Step {
@@ -101,12 +101,12 @@ impl Embedded {
         let length = u32::from_be_bytes(*length) as usize;
         let whole = LENGTH + length;
         if length == 0 || length > FRAME_MAX {
-            return Step::Lost("a frame of no possible length");
+            return Step::Mismatch("a frame of no possible length");
         }
         if whole > KEPT_MAX {
             let Some(front) = rest.get(..FRONT) else { return Step::Need(LENGTH + FRONT) };
             let Some(read) = raftpb::read_front(front, &mut self.entries) else {
-                return Step::Lost("a frame that is no message");
+                return Step::Mismatch("a frame that is no message");
             };
             emit(&read.message, &self.entries);
             return Step::Skip(whole as u64);
@@ -118,7 +118,7 @@ impl Embedded {
                 emit(&read.message, &self.entries);
                 Step::Took(whole)
             }
-            Err(_) => Step::Lost("a frame that is no message"),
+            Err(_) => Step::Mismatch("a frame that is no message"),
         }
     }
 
@@ -213,7 +213,7 @@ mod tests {
         assert_eq!(step(&mut decoder, Way::Back, b"not yet: no leader\n").0, Step::Took(19));
         assert!(matches!(step(&mut decoder, Way::Back, b"id 4\n").0, Step::Lost(_)));
         let mut other = super::tests::decoder(Some(Way::There));
-        assert!(matches!(step(&mut other, Way::Back, &HEARTBEAT).0, Step::Lost(_)));
+        assert!(matches!(step(&mut other, Way::Back, &HEARTBEAT).0, Step::Mismatch(_)));
         assert_eq!(other.regain(Way::Back, &HEARTBEAT), None);
     }
 

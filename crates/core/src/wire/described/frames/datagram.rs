@@ -18,7 +18,7 @@ impl<I> Datagrams<I> {
 impl<I: Interpreter> Decoder for Datagrams<I> {
     fn step(&mut self, way: Way, bytes: &[u8], shared: &mut Shared, emit: Emit<'_>) -> Step {
         if !self.is_udp {
-            return Step::Lost("TCP, and the framing is `udp`");
+            return Step::Mismatch("TCP, and the framing is `udp`");
         }
         if self.interpreter.read(&Frame::plain(way, false, bytes), shared, emit).is_none() {
             shared.unread("a datagram is not of the format in `body`");

@@ -90,7 +90,7 @@ impl<I: Interpreter> Decoder for GoRpc<I> {
             }
             Next::Preamble | Next::Header => match self.after_header(shared) {
                 Some(next) => self.directions[way.index()].0 = next,
-                None => return Step::Lost("gob without the headers of net/rpc"),
+                None => return Step::Mismatch("gob without the headers of net/rpc"),
             },
         }
         self.value.clear();

@@ -29,7 +29,7 @@ const TYPES_MAX: usize = 128;
 const NAMES_MAX: usize = 8 << 10;
 const DEPTH_MAX: u32 = 32;
 
-const INVALID: Step = Step::Lost("a value that is not gob");
+const INVALID: Step = Step::Mismatch("a value that is not gob");
 
 type Read<T> = Result<T, Step>;
 

@@ -100,7 +100,7 @@ impl<I: Interpreter> Grpc<I> {
         if !std::mem::replace(&mut self.has_begun[way.index()], true)
             && (kind, stream) != (SETTINGS, 0)
         {
-            return Step::Lost(if is_tls(bytes) { TLS } else { "no HTTP/2" });
+            return if is_tls(bytes) { Step::Lost(TLS) } else { Step::Mismatch("no HTTP/2") };
         }
         let is_client = self.client == Some(way);
         let is_padded = usize::from(flags & PADDED != 0 && kind != CONTINUATION);

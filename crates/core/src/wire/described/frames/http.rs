@@ -65,7 +65,13 @@ impl<'a> Head<'a> {
             Ok(Status::Partial) if bytes.len() < HEAD_MAX => {
                 return Err(Step::Need(bytes.len() + 1));
             }
-            _ => return Err(Step::Lost(if is_tls(bytes) { TLS } else { "no head of HTTP/1.1" })),
+            _ => {
+                return Err(if is_tls(bytes) {
+                    Step::Lost(TLS)
+                } else {
+                    Step::Mismatch("no head of HTTP/1.1")
+                });
+            }
         };
         let value = |name: &str| {
             let is_it = |header: &&Header<'_>| header.name.eq_ignore_ascii_case(name);
@@ -128,7 +134,7 @@ impl<I: Interpreter> Http<I> {
                 self.open.push_back((exchange, method == "HEAD"));
                 (exchange, head.next)
             }
-            Err(101) => return Step::Lost("HTTP/1.1 was left for another protocol"),
+            Err(101) => return Step::Mismatch("HTTP/1.1 was left for another protocol"),
             Err(100..200) => (None, None),
             Err(status) => {
                 let (exchange, is_head) = self.open.pop_front().unwrap_or_default();

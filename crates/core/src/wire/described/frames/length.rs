@@ -41,7 +41,7 @@ impl Layout {
     /// The lengths of the header and of the whole frame at the start of these bytes.
     fn measure(&self, bytes: &[u8]) -> Result<(usize, usize), Step> {
         if !self.magic.iter().zip(bytes).all(|(wanted, byte)| wanted == byte) {
-            return Err(Step::Lost("a frame does not begin with `magic`"));
+            return Err(Step::Mismatch("a frame does not begin with `magic`"));
         }
         let (header, rest) = bytes.split_at_checked(self.header).ok_or(Step::Need(self.header))?;
         let (header, length) = match (&self.length, protobuf::varint(rest)) {
@@ -51,7 +51,7 @@ impl Layout {
             (None, Err(Broken::Wrong)) => (0, None),
         };
         let length = length.filter(|length| *length <= FRAME_MAX && header + length > 0);
-        Ok((header, header + length.ok_or(Step::Lost("a frame of no possible length"))?))
+        Ok((header, header + length.ok_or(Step::Mismatch("a frame of no possible length"))?))
     }
 }
 
@@ -129,7 +129,7 @@ impl<I: Interpreter> Decoder for Length<I> {
         match self.interpreter.read(&frame, shared, emit) {
             Some(0) if !is_cut => Step::Took(whole),
             Some(trailer) if to_usize(trailer) <= FRAME_MAX => Step::Skip(whole as u64 + trailer),
-            _ => Step::Lost("a frame whose body is not of the format in `body`"),
+            _ => Step::Mismatch("a frame whose body is not of the format in `body`"),
         }
     }
 

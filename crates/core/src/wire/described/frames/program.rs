@@ -45,7 +45,7 @@ pub struct Decoded {
 
 /// A running decoder program. Only threads that no packet waits for have one.
 pub trait Program: Send + Sync + std::fmt::Debug {
-    /// The error begins with "the decoder program".
+    /// The error is a sentence about the program.
     fn decode(&self, offer: Offer<'_>) -> Result<Decoded, &'static str>;
 }
 

@@ -19,7 +19,7 @@ const LINE_MAX: usize = 64 << 10;
 /// The length of the format before a verbatim string, such as `txt:`.
 const FORMAT_LEN: u32 = 4;
 
-const INVALID: Step = Step::Lost("a value that is not RESP");
+const INVALID: Step = Step::Mismatch("a value that is not RESP");
 
 /// Converts one value after the other. Each byte is looked at once.
 #[derive(Debug, Default)]

@@ -84,7 +84,7 @@ impl<I: Interpreter> Decoder for Stream<I> {
         if progress.at == 0 && !progress.is_skipped && !self.begins_value(bytes[0]) {
             return match self.space(bytes) {
                 0 if is_tls(bytes) => Step::Lost(TLS),
-                0 => Step::Lost("neither a map nor a list"),
+                0 => Step::Mismatch("neither a map nor a list"),
                 space => Step::Took(space),
             };
         }
@@ -92,9 +92,10 @@ impl<I: Interpreter> Decoder for Stream<I> {
             Ok(end) if progress.is_skipped => return Step::Took(end),
             Ok(end) => {
                 let read = self.interpreter.read(&self.frame(way, &bytes[..end]), shared, emit);
-                return read.map_or(Step::Lost("a value that is not valid"), |_| Step::Took(end));
+                return read
+                    .map_or(Step::Mismatch("a value that is not valid"), |_| Step::Took(end));
             }
-            Err(Stop::Wrong) => return Step::Lost("a value that is not valid"),
+            Err(Stop::Wrong) => return Step::Mismatch("a value that is not valid"),
             Err(Stop::Short(needed)) => needed,
         };
         let is_kept = to_usize(needed) <= KEPT_MAX;

@@ -115,7 +115,7 @@ impl Etcd {
             Ok(step) => step,
             Err(NoHead::Short) if bytes.len() < HEAD_MAX => Step::Need(bytes.len() + 1),
             Err(_) if bytes[0] == 0x16 => Step::Lost("TLS, which cannot be read"),
-            Err(_) => Step::Lost("not an HTTP header"),
+            Err(_) => Step::Mismatch("not an HTTP header"),
         }
     }
 
@@ -310,7 +310,7 @@ impl Lane {
         let passed = match step {
             Step::Took(len) => len as u64,
             Step::Skip(len) => len,
-            Step::Need(_) | Step::Lost(_) => return step,
+            Step::Need(_) | Step::Lost(_) | Step::Mismatch(_) => return step,
         };
         let left = left - passed;
         self.next = match (chunked, left) {
@@ -365,7 +365,7 @@ impl Lane {
                     self.kept.clear();
                 }
                 Step::Took(_) => return Step::Lost("a frame that is shorter than it was"),
-                lost @ Step::Lost(_) => return lost,
+                lost @ (Step::Lost(_) | Step::Mismatch(_)) => return lost,
             }
         }
         Step::Took(more)

@@ -106,7 +106,7 @@ impl Talk {
                         assert!(len > end - start, "needs {len} of {}", end - start);
                         need = len;
                     }
-                    Step::Lost(why) => return Err(why),
+                    Step::Lost(why) | Step::Mismatch(why) => return Err(why),
                 }
             }
             if end == bytes.len() && start < end {

@@ -1,6 +1,7 @@
 //! The map of a request or a response, read pair by pair, so that a large one need not be complete.
 
 use crate::packet::Endpoint;
+use crate::wire::Step;
 use crate::wire::change::{Change, Form, Suffrage, Tag};
 use crate::wire::decoder::KEPT_MAX;
 use crate::wire::format::Format;
@@ -35,7 +36,7 @@ pub(super) enum Read {
     /// This many bytes are to be skipped.
     Skip(u64),
     /// It is not such a map.
-    Wrong(&'static str),
+    Wrong(Step),
 }
 
 /// A name in a map; `None` if it is empty.
@@ -152,11 +153,11 @@ impl Body {
                 }
                 Ok(Some(_)) | Err(Stop::Short(_)) if done > 0 => return Read::Part(done),
                 Err(Stop::Short(needed)) if needed > KEPT_MAX as u64 => {
-                    return Read::Wrong("a value larger than any that is known");
+                    return Read::Wrong(Step::Lost("a value larger than any that is known"));
                 }
                 Err(Stop::Short(needed)) => return Read::Need(needed),
                 Ok(Some(_)) | Err(Stop::Wrong) => {
-                    return Read::Wrong("a map that no message has");
+                    return Read::Wrong(Step::Mismatch("a map that no message has"));
                 }
             }
         }

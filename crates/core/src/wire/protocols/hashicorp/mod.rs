@@ -314,17 +314,19 @@ impl Decoder for Hashicorp {
                     done = len;
                     open
                 }
-                Ok(_) => return Step::Lost("a request where answers go, or an answer among them"),
+                Ok(_) => {
+                    return Step::Mismatch("a request where answers go, or an answer among them");
+                }
                 Err(Stop::Short(needed)) if needed <= KEPT_MAX as u64 => {
                     return Step::Need(to_usize(needed));
                 }
                 Err(_) if bytes.starts_with(&[0x16, 3]) => return Step::Lost("TLS"),
-                Err(_) => return Step::Lost("neither a request nor a response"),
+                Err(_) => return Step::Mismatch("neither a request nor a response"),
             },
         };
         let step = match open.body.read(&bytes[done..], &mut known.recent) {
             Read::Whole(_) if !open.is_complete() => {
-                return Step::Lost("an incomplete message");
+                return Step::Mismatch("an incomplete message");
             }
             Read::Whole(len) => {
                 self.finish(way, &open, emit);
@@ -337,7 +339,7 @@ impl Decoder for Hashicorp {
                 };
             }
             Read::Part(len) => Step::Took(done + len),
-            Read::Wrong(why) => return Step::Lost(why),
+            Read::Wrong(step) => return step,
             // The part before the map is processed; the next step continues after it.
             Read::Need(_) if done > 0 => Step::Took(done),
             Read::Need(needed) => Step::Need(to_usize(needed)),

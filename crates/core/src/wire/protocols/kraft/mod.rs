@@ -103,7 +103,7 @@ impl Kraft {
 
     /// Reads the `front` of a frame with `len` bytes.
     fn request(&mut self, front: &[u8], len: usize, known: &mut Shared, emit: Emit<'_>) -> Step {
-        let Some(header) = Header::read(&front[PREFIX..]) else { return Step::Lost(NO_FRAME) };
+        let Some(header) = Header::read(&front[PREFIX..]) else { return Step::Mismatch(NO_FRAME) };
         let mut request = header.request();
         if is_of_broker(&request, known) {
             (request.api, request.message) = (Api::Other, Message::new(Kind::Other));
@@ -196,7 +196,7 @@ impl Decoder for Kraft {
             None if bytes.len() < PREFIX => return Step::Need(PREFIX),
             None => frame_len(bytes),
         };
-        let Some(len) = len else { return Step::Lost(NO_FRAME) };
+        let Some(len) = len else { return Step::Mismatch(NO_FRAME) };
         let needed = len.min(FRONT_MAX);
         let Some(front) = bytes.get(..needed) else { return Step::Need(needed) };
         if is_request {

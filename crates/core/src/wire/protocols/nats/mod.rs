@@ -265,7 +265,7 @@ impl Decoder for Nats {
         let (line, len) = match line::read(bytes) {
             Ok(read) => read,
             Err(NoLine::Short) => return Step::Need(bytes.len() + 1),
-            Err(NoLine::Wrong) => return Step::Lost(why(bytes)),
+            Err(NoLine::Wrong) => return no_line(bytes),
         };
         let Line::Message(head) = line else { return Step::Took(len) };
         let end = len + head.size;
@@ -339,13 +339,13 @@ impl Decoder for Nats {
 }
 
 /// Why these bytes are no line.
-fn why(bytes: &[u8]) -> &'static str {
+fn no_line(bytes: &[u8]) -> Step {
     if bytes.starts_with(&[0xff, 6, 0, 0]) {
         // The first chunk of an S2 or Snappy stream.
-        "compressed: set the cluster's compression to off"
+        Step::Lost("compressed: set the cluster's compression to off")
     } else if bytes.starts_with(&[0x16, 3]) {
-        "TLS"
+        Step::Lost("TLS")
     } else {
-        "not a line of a route"
+        Step::Mismatch("not a line of a route")
     }
 }
