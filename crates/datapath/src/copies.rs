@@ -13,6 +13,7 @@ use super::mailbox::{Post, Relocation, Report};
 use super::monitor::{MessageReader, Passage};
 use super::senders::{Between, Entered, Senders};
 use super::socket_lookup::Stacks;
+use super::timeline::Timeline;
 use super::wall_clock::WallClock;
 use crossbeam_channel::{Receiver, Sender, unbounded};
 use raftq_common::clock;
@@ -53,8 +54,7 @@ pub struct Copies {
     pub whole: bool,
     orders: Arc<Orders>,
     leaders: Arc<Mutex<Leaders>>,
-    moves: Sender<(usize, Place)>,
-    relocations: Sender<Relocation>,
+    changes: Sender<(Nanos, Change)>,
     thread: Option<JoinHandle<()>>,
 }
 
@@ -108,14 +108,16 @@ pub fn start(
     let watches_exits = places.iter().any(|place| place.translates);
     let orders = Arc::new(Orders::default());
     let leaders = Arc::new(Mutex::new(Leaders::of(table.group.as_deref())));
-    let (moves, places_in) = unbounded();
-    let (relocations, relocated) = unbounded();
+    let (changes, ordered) = unbounded();
     let whole = decoding.is_some() || tracer.is_some();
     let reader = Reader {
-        sources: places.into_iter().enumerate().flat_map(sources).collect(),
+        sources: (0..)
+            .zip(places)
+            .flat_map(|(site, place)| sources(site, place, Nanos::ZERO))
+            .collect(),
         all_open: clock::now_ns(),
-        moved: places_in,
-        relocated,
+        ordered,
+        changes: Timeline::new(),
         missed_before: 0,
         round: if whole { ROUND } else { ROUND_OF_COUNTERS },
         wall: WallClock::new(clock::now_ns(), since_1970()),
@@ -138,7 +140,7 @@ pub fn start(
         reader.run();
     };
     let thread = std::thread::Builder::new().name("raftq-copies".into()).spawn(run)?;
-    Ok(Copies { arrived, whole, orders, leaders, moves, relocations, thread: Some(thread) })
+    Ok(Copies { arrived, whole, orders, leaders, changes, thread: Some(thread) })
 }
 
 impl Copies {
@@ -171,13 +173,14 @@ impl Copies {
 
     /// Reads the packets of a site, given by its index, at another place from now on.
     pub fn move_to(&self, site: usize, place: Place) {
+        let since = clock::now_ns();
         // It fails only if the thread has ended.
-        let _ = self.moves.send((site, place));
+        let _ = self.changes.send((since, Change::Taps { site, new: Some(place), since }));
     }
 
     /// Recognizes a node by other addresses from now on.
     pub fn relocate(&self, relocation: Relocation) {
-        let _ = self.relocations.send(relocation);
+        let _ = self.changes.send((clock::now_ns(), Change::Addresses(Box::new(relocation))));
     }
 
     /// Waits until all copies so far are read, and ends.
@@ -205,13 +208,25 @@ struct Source {
     mtu: u32,
     /// Until this time all its packets are read.
     read_until: Nanos,
-    /// Whether its site has newer taps.
-    is_replaced: bool,
+    /// When it replaced the former taps of its site.
+    since: Nanos,
 }
 
-fn sources((site, place): (usize, Place)) -> impl Iterator<Item = Source> {
+fn sources(site: usize, place: Place, since: Nanos) -> impl Iterator<Item = Source> {
     let (mtu, read_until) = (place.mtu, Nanos::ZERO);
-    place.taps.into_iter().map(move |tap| Source { site, tap, mtu, read_until, is_replaced: false })
+    place.taps.into_iter().map(move |tap| Source { site, tap, mtu, read_until, since })
+}
+
+/// What changes when a node has moved.
+#[derive(Debug)]
+enum Change {
+    Addresses(Box<Relocation>),
+    /// A site has new taps. The former ones stay until their copies from before are read.
+    Taps {
+        site: usize,
+        new: Option<Place>,
+        since: Nanos,
+    },
 }
 
 struct Reader {
@@ -219,8 +234,8 @@ struct Reader {
     /// Earlier copies are left out. Taps open one after the other, so they may show the beginning
     /// of a connection without its first bytes.
     all_open: Nanos,
-    moved: Receiver<(usize, Place)>,
-    relocated: Receiver<Relocation>,
+    ordered: Receiver<(Nanos, Change)>,
+    changes: Timeline<Change>,
     /// Packets that former sources have missed.
     missed_before: u64,
     round: Nanos,
@@ -271,19 +286,12 @@ impl Reader {
             if self.missed() > self.arrived.missed.get() {
                 self.decoding.iter_mut().for_each(|it| it.doubt_until(now));
             }
-            self.read(until, (!over).then_some(now));
+            self.receive_changes();
             self.read_counters(now);
+            self.read_and_change(until, (!over).then_some(now));
             // First, because after a loss nothing is known of the connections.
             self.shorten();
             self.count_missed(now);
-            while let Ok(Relocation { identity, translations, endpoints, .. }) =
-                self.relocated.try_recv()
-            {
-                self.translations = translations;
-                self.senders.relocate(identity);
-                self.decoding.iter_mut().for_each(|it| it.reader().add_peers(&endpoints));
-            }
-            self.follow_moves();
             if over {
                 break;
             }
@@ -294,26 +302,49 @@ impl Reader {
         }
     }
 
-    /// Adds the taps of sites that have moved. Their former taps stay until their backlog is read.
-    fn follow_moves(&mut self) {
-        while let Ok((site, place)) = self.moved.try_recv() {
-            for source in &mut self.sources {
-                source.is_replaced |= source.site == site;
+    /// Takes in the changes that were ordered. New taps are read from now on.
+    fn receive_changes(&mut self) {
+        while let Ok((at, mut change)) = self.ordered.try_recv() {
+            if let Change::Taps { site, new, since } = &mut change {
+                self.sources
+                    .extend(new.take().into_iter().flat_map(|place| sources(*site, place, *since)));
+                // The new ones copy everything.
+                self.short.clear();
             }
-            self.sources.extend(sources((site, place)));
-            // The new ones copy everything.
-            self.short.clear();
+            self.changes.push(at, change);
         }
-        let is_done = |source: &mut Source| source.is_replaced && source.tap.backlog_bytes() == 0;
-        for mut gone in self.sources.extract_if(.., is_done) {
-            self.missed_before += gone.tap.lost().unwrap_or_default();
+    }
+
+    /// Reads as [`Reader::read`] does, each copy with the taps and the addresses of its time.
+    fn read_and_change(&mut self, until: Nanos, now: Option<Nanos>) {
+        loop {
+            let read_until = self.read(self.changes.limit(until), now);
+            let Some(change) = self.changes.pop(read_until) else { return };
+            match change {
+                Change::Addresses(relocation) => {
+                    let Relocation { identity, translations, endpoints, .. } = *relocation;
+                    self.translations = translations;
+                    self.senders.relocate(identity);
+                    if let Some(decoding) = &mut self.decoding {
+                        decoding.reader().add_peers(&endpoints);
+                    }
+                }
+                Change::Taps { site, since, .. } => {
+                    let is_replaced =
+                        |source: &mut Source| source.site == site && source.since < since;
+                    for mut gone in self.sources.extract_if(.., is_replaced) {
+                        self.missed_before += gone.tap.lost().unwrap_or_default();
+                    }
+                }
+            }
         }
     }
 
     /// Reads all copies of packets that arrived by `until`, in the order of their arrival. With
     /// `now`, it stops where the kernel may still hold an earlier copy: a busy host hands them over
-    /// late, and a response must not be read after the message that it has caused.
-    fn read(&mut self, until: Nanos, now: Option<Nanos>) {
+    /// late, and a response must not be read after the message that it has caused. Returns the
+    /// time up to which all copies are read.
+    fn read(&mut self, until: Nanos, now: Option<Nanos>) -> Nanos {
         let wall = self.wall;
         let arrival = |stamp| wall.arrival(stamp, clock::now_ns);
         let mut batch_left = 0;
@@ -341,7 +372,7 @@ impl Reader {
                     }
                 }
             }
-            let Some((_, first)) = first.filter(|(at, _)| *at <= until) else { return };
+            let Some((_, first)) = first.filter(|(at, _)| *at <= until) else { return until };
             self.read_source(first, next.min(until), &mut batch_left);
         }
     }
@@ -349,7 +380,7 @@ impl Reader {
     /// Empties the rings that fill up, as far as the backlog has room.
     fn make_room(&mut self, arrival: impl Fn(Nanos) -> Nanos) {
         let mut used: usize = self.sources.iter().map(|source| source.tap.backlog_bytes()).sum();
-        for Source { tap, .. } in self.sources.iter_mut().filter(|source| !source.is_replaced) {
+        for Source { tap, .. } in &mut self.sources {
             let before = tap.backlog_bytes();
             tap.make_room(BACKLOG_MAX - used, &arrival);
             used += tap.backlog_bytes() - before;

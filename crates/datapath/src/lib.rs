@@ -32,6 +32,7 @@ pub mod remote_reports;
 mod senders;
 pub mod socket_lookup;
 pub mod spin;
+mod timeline;
 pub mod verdict_loop;
 pub mod wall_clock;
 pub mod wiring;
