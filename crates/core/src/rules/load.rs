@@ -37,8 +37,11 @@ impl Source {
 }
 
 fn too_large(name: &str, size: Option<u64>) -> Diagnostic {
-    let size = size
-        .map_or("it".to_owned(), |bytes| format!("its size of {} MiB", bytes.div_ceil(1 << 20)));
+    let size = match size {
+        None => "it".to_owned(),
+        Some(bytes) if bytes.is_multiple_of(1 << 20) => format!("its size of {} MiB", bytes >> 20),
+        Some(bytes) => format!("its size of {bytes} bytes"),
+    };
     Diagnostic::error(format!("cannot read {name}: {size} is larger than 4 MiB"))
         .help("4 MiB are enough for 20,000 rules; is this the right file?")
 }

@@ -23,6 +23,8 @@ fn a_hundred_megabytes() {
     // A sparse file: it is refused because of its length, without reading the zeros.
     file.set_len(100 << 20).expect("a sparse file");
     assert!(refused(&path).ends_with("its size of 100 MiB is larger than 4 MiB"));
+    file.set_len((4 << 20) + 1).expect("a sparse file");
+    assert!(refused(&path).ends_with("its size of 4194305 bytes is larger than 4 MiB"));
 }
 
 #[test]
