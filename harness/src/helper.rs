@@ -8,7 +8,7 @@ use crate::process::Launch;
 use crate::{Error, Result};
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, unbounded};
 use raftq_common::process::{self, Signal};
-use raftq_core::rules::host_faults::{Activation, HostFault, Notice, Request, Response};
+use raftq_core::rules::host_faults::{Activation, HostFault, Notice, Observed, Request, Response};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
 use std::io::{self, BufRead, BufReader, Write};
@@ -82,9 +82,9 @@ impl Helper {
         start().context(|| format!("starting a helper for {name}"))
     }
 
-    /// Sends a request, and returns the remark on it. A helper that does not respond in time is
+    /// Sends a request, and returns what was observed. A helper that does not respond in time is
     /// killed, and all later requests fail.
-    pub fn ask(&mut self, request: &Request) -> Result<Option<String>> {
+    pub fn ask(&mut self, request: &Request) -> Result<Observed> {
         let timeout = match request {
             Request::Inject(Activation { rule, fault: HostFault::Command(script), .. }) => {
                 self.timeouts.insert(rule.clone(), script.timeout);
@@ -105,7 +105,7 @@ impl Helper {
             _ => {}
         }
         match response {
-            Ok(line) => serde_json::from_str::<Response>(&line)
+            Ok(line) => serde_json::from_str::<Response<Observed>>(&line)
                 .context(|| "the response of its helper process".into())?
                 .map_err(Error::new),
             Err(RecvTimeoutError::Disconnected) => Err(ended()),

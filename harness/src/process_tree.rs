@@ -11,11 +11,15 @@
 //! has ended, it is found by its namespace ([`crate::netns::clean_host`]).
 
 use crate::clock::{Deadline, pause, wait_for};
+use crate::error::Context as _;
 use crate::owner::{self, MARK, Owner};
 use crate::process::{END_MAX, Launch, Process, identity, send};
 use crate::{Error, Result};
 use nix::sys::signal::Signal;
+use raftq_common::pause::Pause;
 use raftq_common::process::{Stat, all, ends_before, open};
+use raftq_core::rules::host_faults::Observed;
+use std::collections::BTreeMap;
 use std::fs;
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
@@ -30,13 +34,15 @@ const STEP: Duration = Duration::from_millis(1);
 pub(crate) struct ProcessTree {
     first: Process,
     mark: String,
+    /// The processes that are paused.
+    pauses: BTreeMap<u32, (Pause, OwnedFd)>,
 }
 
 impl ProcessTree {
     pub(crate) fn spawn(mut launch: Launch) -> Result<Self> {
         let mark = owner::unique("rqnode");
         launch.env.push((MARK.into(), mark.clone()));
-        Ok(Self { first: Process::spawn(launch)?, mark })
+        Ok(Self { first: Process::spawn(launch)?, mark, pauses: BTreeMap::new() })
     }
 
     /// Becomes readable when the first process ends.
@@ -65,27 +71,43 @@ impl ProcessTree {
     }
 
     /// Stops all processes by SIGSTOP, and returns when they have stopped.
-    pub(crate) fn pause(&self) -> Result<()> {
+    pub(crate) fn pause(&mut self) -> Result<()> {
         let name = format!("{} to stop", self.first.launch().name);
-        wait_for(&name, END_MAX, STEP, || {
-            if let Err(error) = self.signal(Signal::SIGSTOP) {
-                return Some(Err(error));
-            }
-            let pids = self.others().into_iter().map(|(pid, _)| pid).chain([self.first.pid()]);
-            let stats: Vec<_> = pids.filter_map(|pid| Some((pid, Stat::of(pid)?))).collect();
-            let is_stopped = |stat: Stat| stat.is_stopped() || stat.is_held_by_tracer();
-            // After `vfork` a parent is blocked until its child, which is stopped, calls `exec`.
-            let has_child = |pid: u32| stats.iter().any(|(_, other)| other.parent == pid);
-            let stands = |&(pid, stat): &(u32, Stat)| {
-                !stat.lives() || is_stopped(stat) || (stat.is_blocked() && has_child(pid))
-            };
-            stats.iter().all(stands).then_some(Ok(()))
-        })?
+        self.first.signal_group(Signal::SIGSTOP)?;
+        let first = self.pidfd().try_clone().context(|| "its pidfd".into())?;
+        self.pauses = [(self.first.pid(), (Pause::new(self.first.pid()), first))].into();
+        let stop = || self.stop_all().map(|is_done| is_done.then_some(())).transpose();
+        let stopped = wait_for(&name, END_MAX, STEP, stop).flatten();
+        stopped.or_else(|error| self.resume().and(Err(error)))
     }
 
-    /// Resumes all processes by SIGCONT.
-    pub(crate) fn resume(&self) -> Result<()> {
-        self.signal(Signal::SIGCONT)
+    /// Returns whether all known processes have stopped, and there are no others.
+    fn stop_all(&mut self) -> Result<bool> {
+        let mut running = Vec::new();
+        for (pid, (pause, pidfd)) in &mut self.pauses {
+            if !pause.advance(pidfd).context(|| format!("stopping process {pid}"))? {
+                running.push(*pid);
+            }
+        }
+        let known = self.pauses.len();
+        for (pid, pidfd) in self.others() {
+            self.pauses.entry(pid).or_insert_with(|| (Pause::new(pid), pidfd));
+        }
+        // After `vfork` a parent is blocked until its child, which is stopped, calls `exec`.
+        let waits_for_child = |pid: &u32| {
+            let mut all = self.pauses.keys().filter_map(|other| Stat::of(*other));
+            Stat::of(*pid).is_some_and(Stat::is_blocked)
+                && all.any(|other| other.parent == *pid && !other.has_called_exec())
+        };
+        Ok(self.pauses.len() == known && running.iter().all(waits_for_child))
+    }
+
+    /// Resumes all processes by SIGCONT. Returns whether their pause has lasted.
+    pub(crate) fn resume(&mut self) -> Result<Observed> {
+        let pauses = std::mem::take(&mut self.pauses);
+        let interruption = pauses.values().find_map(|(pause, pidfd)| pause.interruption(pidfd));
+        self.signal(Signal::SIGCONT)?;
+        Ok(interruption.map_or(Observed::DONE, Observed::Missed))
     }
 
     /// The exit status of the first process, if it has ended. In that case the other processes are
@@ -254,12 +276,16 @@ mod tests {
             stderr: file("err"),
             ended_by: Signal::SIGKILL,
         });
-        let tree = tree.expect("it starts");
+        let mut tree = tree.expect("it starts");
         let child = || tree.others().first().map(|it| it.0).filter(|_| file("pipe").exists());
         wait_for("its child", Duration::from_mins(1), STEP, child).expect("it has one");
         tree.pause().expect("both stand");
         let is_stopped = |(pid, _): &(u32, OwnedFd)| Stat::of(*pid).is_some_and(Stat::is_stopped);
         assert!(tree.others().iter().all(is_stopped));
         assert!(Stat::of(tree.first.pid()).is_some_and(|it| it.is_blocked() || it.is_stopped()));
+        assert_eq!(tree.resume(), Ok(Observed::DONE));
+        tree.pause().expect("both stand");
+        send(&tree.others()[0].1, Signal::SIGCONT).expect("the child goes on");
+        assert!(matches!(tree.resume(), Ok(Observed::Missed(_))));
     }
 }

@@ -31,3 +31,4 @@ mod site_record;
 mod steps;
 mod switch;
 mod switch_api;
+mod whole_node;

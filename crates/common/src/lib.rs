@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! process     the state of a process; pidfds, which never refer to another process
+//! pause       stops a process, and notices a SIGCONT of another program
 //! clock       the one clock, and waiting for conditions; time: its nanoseconds
 //! input       reads files safely: endless files, pipes without a writer
 //! text        text encodings: byte-order marks, UTF-16; text from others on a terminal
@@ -28,6 +29,7 @@ pub mod input;
 pub mod keyword;
 pub mod ledger;
 pub mod number;
+pub mod pause;
 pub mod process;
 pub mod schema;
 pub mod text;

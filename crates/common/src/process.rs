@@ -14,6 +14,9 @@ pub use rustix::process::Signal;
 /// `PF_EXITING`, in the flags of a process.
 const EXITING: u64 = 0x4;
 
+/// `PF_FORKNOEXEC`, in the flags of a process.
+const ONLY_FORKED: u64 = 0x40;
+
 /// Fields of `/proc/PID/stat` (`proc_pid_stat(5)`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Stat {
@@ -68,6 +71,18 @@ impl Stat {
     #[must_use]
     pub fn is_stopped(self) -> bool {
         self.state == b'T'
+    }
+
+    /// Whether it has loaded a program since it was forked.
+    #[must_use]
+    pub fn has_called_exec(self) -> bool {
+        self.flags & ONLY_FORKED == 0
+    }
+
+    /// Whether it waits for an event.
+    #[must_use]
+    pub fn is_sleeping(self) -> bool {
+        self.state == b'S'
     }
 
     /// Whether it sleeps in the kernel, where no signal wakes it.

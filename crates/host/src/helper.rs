@@ -3,18 +3,25 @@
 use crate::clock::Clocks;
 use crate::command::Commands;
 use crate::disk::{self, Disk};
+use crate::exposure::Exposure;
 use crate::pressure::Pressure;
 use raftq_common::error::{Context, Error, Result};
 use raftq_common::host_fault::{Damage, IoFault, Script, Skew};
-use raftq_core::rules::host_faults::{Activation, HostFault, Limit, NodeHost, Remark, Request};
+use raftq_core::rules::host_faults::{
+    Activation, HostFault, Limit, Needs, NodeHost, Observed, Remark, Request,
+};
+use raftq_kernel::family::Family;
 use std::collections::BTreeMap;
 use std::path::Path;
 
 pub(crate) struct Helper {
+    /// The processes that raftq has named.
     processes: Vec<u32>,
+    /// Those, with their descendants.
+    family: Family,
     active: BTreeMap<String, Activation>,
     /// By the name of their rule.
-    limits: BTreeMap<String, Limit>,
+    exposures: BTreeMap<String, Exposure>,
     commands: Commands,
     pressure: Pressure,
     clocks: Clocks,
@@ -25,8 +32,9 @@ impl Helper {
     pub(crate) fn new(net: &Path) -> Self {
         Self {
             processes: Vec::new(),
+            family: Family::default(),
             active: BTreeMap::new(),
-            limits: BTreeMap::new(),
+            exposures: BTreeMap::new(),
             commands: Commands::new(net),
             pressure: Pressure::default(),
             clocks: Clocks::default(),
@@ -34,7 +42,7 @@ impl Helper {
         }
     }
 
-    pub(crate) fn serve(&mut self, request: Request) -> Result<Option<String>> {
+    pub(crate) fn serve(&mut self, request: Request) -> Result<Observed> {
         match request {
             Request::Format(directory, plan) => match &mut self.disk {
                 Some(disk) => disk.format()?,
@@ -42,46 +50,64 @@ impl Helper {
             },
             Request::Write(files) => self.disk()?.prepare(&files).context(|| "its files".into())?,
             Request::Adopt(processes) if processes == self.processes => {}
-            Request::Adopt(processes) => {
-                self.processes = processes;
-                self.commands.follow(&self.processes);
-                self.pressure.apply(self.limits.values(), &self.processes)?;
-                self.clocks.adopt(&self.processes)?;
-            }
+            Request::Adopt(processes) => self.adopt(processes)?,
+            Request::Spare(processes) => self.family.spare(&processes),
             Request::Release => {
                 self.processes.clear();
                 self.disk.iter().for_each(|disk| disk.faults.set_released(true));
-                return Ok(self.pressure.oom_kills());
+                return Ok(Observed::Done(self.pressure.oom_kills()));
             }
-            Request::Inject(activation) => {
-                self.active.insert(activation.rule.clone(), activation.clone());
-                let injected = activation.fault.get().inject(self, activation.context());
-                // A command may have done a part of its work, which `undo` is still for.
-                if injected.is_err() && !matches!(activation.fault, HostFault::Command(_)) {
-                    let _ = self.end(&activation.rule);
-                }
-                return injected;
-            }
+            Request::Inject(activation) => return self.inject(&activation).map(Observed::Done),
             Request::End(rule) => return self.end(&rule),
             Request::Sync => self.disk()?.sync().context(|| "syncing its disk".into())?,
         }
-        Ok(None)
+        Ok(Observed::DONE)
     }
 
-    fn end(&mut self, rule: &str) -> Result<Remark> {
-        match self.active.remove(rule) {
-            Some(activation) => activation.fault.get().heal(self, activation.context()),
-            None => self.clocks.check().map(|()| None),
+    fn adopt(&mut self, processes: Vec<u32>) -> Result<()> {
+        let is_start =
+            !processes.is_empty() && !processes.iter().any(|pid| self.processes.contains(pid));
+        self.processes = processes;
+        self.family.add(&self.processes);
+        self.commands.follow(&self.processes);
+        if is_start {
+            self.exposures.values().for_each(|exposure| exposure.restarted(&self.processes));
+            self.pressure.restarted(&mut self.family)?;
+        } else {
+            self.pressure.apply(&mut self.family)?;
         }
+        self.clocks.follow(&mut self.family)
     }
 
-    /// Applies the limits again, after one of this kind was added or removed.
-    fn apply(&mut self, changed: Limit) -> Result<()> {
-        if changed == Limit::DiskFull {
-            let is_full = self.limits.values().any(|limit| *limit == Limit::DiskFull);
-            return self.disk()?.set_full(is_full);
+    fn inject(&mut self, activation: &Activation) -> Result<Remark> {
+        let Activation { rule, fault, .. } = activation;
+        let properties = fault.get().properties();
+        let is_command = matches!(fault, HostFault::Command(_));
+        // A command shows its effect by its exit code, and a disk by its operations.
+        if !is_command && properties.needs == Needs::Nothing {
+            let exposure = Exposure::start(&self.processes, properties.may_be_fatal)?;
+            self.exposures.insert(rule.clone(), exposure);
         }
-        self.pressure.apply(self.limits.values(), &self.processes)
+        self.active.insert(rule.clone(), activation.clone());
+        let injected = fault.get().inject(self, activation.context());
+        // A command may have done a part of its work, which `undo` is still for.
+        if injected.is_err() && !is_command {
+            let _ = self.end(rule);
+        }
+        injected
+    }
+
+    fn end(&mut self, rule: &str) -> Result<Observed> {
+        let Some(activation) = self.active.remove(rule) else {
+            return self.clocks.check().map(|()| Observed::DONE);
+        };
+        let has_run = self.exposures.remove(rule).is_none_or(Exposure::has_run);
+        let observed = activation.fault.get().heal(self, activation.context())?;
+        Ok(if has_run {
+            observed
+        } else {
+            Observed::Missed("it was down or paused during the fault".into())
+        })
     }
 
     fn disk(&mut self) -> Result<&mut Disk> {
@@ -107,16 +133,19 @@ impl NodeHost for Helper {
         self.disk()?.disturb(rule, fault, seed)
     }
 
-    fn heal_io(&mut self, rule: &str) -> Result<Remark> {
-        Ok(self.disk()?.faults.end(rule))
+    fn heal_io(&mut self, rule: &str) -> Result<Observed> {
+        Ok(match self.disk()?.faults.end(rule) {
+            None => Observed::Missed("no operation of the disk matched".into()),
+            affected => Observed::Done(affected),
+        })
     }
 
     fn skew_clocks(&mut self, rule: &str, skew: Skew) -> Result<()> {
-        self.clocks.begin(rule, skew, &self.processes)
+        self.clocks.begin(rule, skew, &mut self.family)
     }
 
-    fn heal_clocks(&mut self, rule: &str) -> Result<Remark> {
-        self.clocks.end(rule)
+    fn heal_clocks(&mut self, rule: &str) -> Result<Observed> {
+        self.clocks.end(rule).map(Observed::Done)
     }
 
     fn run(&mut self, rule: &str, script: &Script) -> Result<Remark> {
@@ -128,26 +157,25 @@ impl NodeHost for Helper {
     }
 
     fn limit(&mut self, rule: &str, limit: Limit) -> Result<()> {
-        self.limits.insert(rule.into(), limit);
-        self.apply(limit)
+        match limit {
+            Limit::DiskFull => self.disk()?.fill(rule),
+            _ => self.pressure.begin(rule, limit, &mut self.family),
+        }
     }
 
-    fn lift(&mut self, rule: &str) -> Result<Remark> {
-        let Some(limit) = self.limits.remove(rule) else { return Ok(None) };
-        self.apply(limit)?;
-        if limit == Limit::DiskFull {
-            return Ok(None);
+    fn lift(&mut self, rule: &str) -> Result<Observed> {
+        if let Some(freed) = self.disk.as_mut().and_then(|disk| disk.free(rule)) {
+            return freed;
         }
-        self.pressure.check().map(|()| self.pressure.oom_kills())
+        self.pressure.end(rule, &mut self.family)?;
+        Ok(Observed::Done(self.pressure.oom_kills()))
     }
 }
 
 impl Drop for Helper {
     fn drop(&mut self) {
         self.disk.iter().for_each(|disk| disk.faults.set_released(true));
-        while let Some(mut first) = self.active.first_entry() {
-            first.get_mut().optional = true;
-            let rule = first.key().clone();
+        while let Some(rule) = self.active.keys().next().cloned() {
             if let Err(e) = self.end(&rule) {
                 log::warn!("`{rule}` was not undone: {e}");
             }

@@ -13,7 +13,9 @@
 //! image.rs      makes the files of an image its root directory
 //! disk/         a file system on a loop device, and a FUSE layer above it
 //! clock/        wrong clocks
-//! pressure.rs   limits of CPU time, memory and files (cgroup/)
+//! pressure.rs   limits of CPU time, memory and files (cgroup/, open_files.rs)
+//! exposure.rs   whether the node has run during a fault
+//! repeated.rs   a thread that repeats a step
 //! command.rs    programs of the user
 //! undo.rs       undoes a change of a killed helper
 //! ```
@@ -23,10 +25,13 @@ mod clock;
 mod command;
 mod disk;
 mod enter;
+mod exposure;
 mod helper;
 mod image;
 mod node;
+mod open_files;
 mod pressure;
+mod repeated;
 mod undo;
 
 use nix::sys::signal::{SigSet, Signal};
@@ -37,6 +42,9 @@ use std::io::{self, Write};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+
+/// How often descendants are searched for that were forked while a fault reached their parents.
+const SEARCHES_MAX: usize = 20;
 
 /// The commands of `raftq host`.
 #[derive(Debug, clap::Subcommand)]
@@ -107,8 +115,8 @@ fn block_signals() -> Result<()> {
     SigSet::from_iter(blocked).thread_block().context(|| "blocking signals".into())
 }
 
-fn respond(result: Result<Option<String>>) {
-    let response: Response = result.map_err(|e| e.to_string());
+fn respond<T: serde::Serialize>(result: Result<T>) {
+    let response: Response<T> = result.map_err(|e| e.to_string());
     // If raftq is gone, so is the input.
     let _ = writeln!(io::stdout(), "{}", serde_json::json!(response));
 }

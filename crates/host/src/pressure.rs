@@ -1,26 +1,29 @@
-//! Limits of CPU time, memory and open files. Of several limits the lowest counts.
+//! Limits of CPU time, memory and open files. Of several limits the lowest counts, and a limit
+//! stays in force while another one begins or ends.
 
+use crate::SEARCHES_MAX;
 use crate::cgroup::{Group, Hierarchy};
-use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
+use crate::open_files::OpenFiles;
+use crate::repeated::Repeated;
+use raftq_common::clock::now;
 use raftq_common::error::{Context, Error, Result};
 use raftq_common::host_fault::WHOLE;
 use raftq_core::rules::host_faults::Limit;
-use raftq_kernel::recovery::undo::{Change, ProcessId, Recorded};
-use rustix::process::{Pid, Resource, Rlimit, prlimit};
+use raftq_kernel::family::Family;
 use std::collections::BTreeMap;
 use std::fs;
-use std::thread::JoinHandle;
 use std::time::Duration;
 
 /// The period of a CPU share, in microseconds: the kernel's default.
 const PERIOD: u64 = 100_000;
 
-/// How often the limit of files is set again. Go programs raise it when they start.
-const AGAIN: Duration = Duration::from_millis(50);
-
 #[derive(Default)]
 pub(crate) struct Pressure {
-    repeated: Vec<Repeated>,
+    /// By the name of their rule, each with the time when it began.
+    limits: BTreeMap<String, (Limit, Duration)>,
+    /// Dropped before the groups, which it would freeze again.
+    freezing: Option<Repeated>,
+    files: Option<OpenFiles>,
     groups: BTreeMap<Hierarchy, Vec<Group>>,
     /// How another program has undone a limit since that was last reported.
     undone: Option<Error>,
@@ -29,55 +32,31 @@ pub(crate) struct Pressure {
     unreported: u64,
 }
 
+/// The regular pauses of one rule.
+struct Pauses {
+    began: Duration,
+    length: Duration,
+    every: Duration,
+}
+
 impl Pressure {
-    /// Replaces all limits.
-    pub(crate) fn apply<'l>(
-        &mut self,
-        limits: impl Iterator<Item = &'l Limit>,
-        processes: &[u32],
-    ) -> Result<()> {
-        self.count();
-        let undone = self.groups.values().flatten().find_map(|group| group.verify().err());
-        self.undone = self.undone.take().or(undone);
-        self.repeated.clear();
-        self.groups.clear();
-        self.counted = 0;
-        let [mut share, mut memory, mut files] = [u64::MAX; 3];
-        for limit in limits {
-            match *limit {
-                Limit::CpuShare(most) => share = share.min(most),
-                Limit::Memory(most) => memory = memory.min(most),
-                Limit::Files(most) => files = files.min(most),
-                Limit::Freeze(pause, every) => self.pause(pause, every, processes)?,
-                Limit::DiskFull => {}
-            }
-        }
-        if share < u64::MAX {
-            let quota = (share * PERIOD).div_ceil(WHOLE.cast_unsigned());
-            for group in self.groups("cpu", processes)? {
-                if group.is_v2 {
-                    group.limit("cpu.max", &format!("{quota} {PERIOD}"))?;
-                } else {
-                    group.limit("cpu.cfs_quota_us", &quota.to_string())?;
-                }
-            }
-        }
-        if memory < u64::MAX {
-            for group in self.groups("memory", processes)? {
-                limit_memory(group, memory)?;
-            }
-        }
-        for pid in processes.iter().filter(|_| files < u64::MAX) {
-            let Some(limit) = FileLimit::of(*pid)? else { continue };
-            limit.set(files)?;
-            self.repeated.push(Repeated::start(move |_| limit.set(files).ok().map(|_| AGAIN))?);
-        }
-        Ok(())
+    pub(crate) fn begin(&mut self, rule: &str, limit: Limit, node: &mut Family) -> Result<()> {
+        self.limits.insert(rule.into(), (limit, now()));
+        self.apply(node)
     }
 
-    /// Fails if another program has undone a limit that was replaced since the last call.
-    pub(crate) fn check(&mut self) -> Result<()> {
+    /// Fails if another program has undone a limit since the last call.
+    pub(crate) fn end(&mut self, rule: &str, node: &mut Family) -> Result<()> {
+        self.limits.remove(rule);
+        self.apply(node)?;
         self.undone.take().map_or(Ok(()), Err)
+    }
+
+    /// Applies the limits to a node that has started again.
+    pub(crate) fn restarted(&mut self, node: &mut Family) -> Result<()> {
+        self.verify();
+        self.keep_groups(&[]);
+        self.apply(node)
     }
 
     /// A remark on OOM kills since the last call.
@@ -86,45 +65,140 @@ impl Pressure {
         (std::mem::take(&mut self.unreported) > 0).then(|| "killed by the OOM killer".into())
     }
 
+    /// Makes the processes of the node have the limits of the active rules, and no others.
+    pub(crate) fn apply(&mut self, node: &mut Family) -> Result<()> {
+        self.verify();
+        let ([mut share, mut memory, mut files], mut pauses) = ([u64::MAX; 3], Vec::new());
+        for &(limit, began) in self.limits.values() {
+            match limit {
+                Limit::CpuShare(most) => share = share.min(most),
+                Limit::Memory(most) => memory = memory.min(most),
+                Limit::Files(most) => files = files.min(most),
+                Limit::Freeze(length, every) => pauses.push(Pauses { began, length, every }),
+                Limit::DiskFull => {}
+            }
+        }
+        self.lift_unneeded(&[
+            ("cpu", share < u64::MAX),
+            ("memory", memory < u64::MAX),
+            ("freezer", !pauses.is_empty()),
+        ])?;
+        if files < u64::MAX {
+            self.files.get_or_insert_default().limit(files, node)?;
+        } else {
+            self.files = None;
+        }
+        if !pauses.is_empty() {
+            self.freeze(pauses, node)?;
+        }
+        if share < u64::MAX {
+            self.groups("cpu", node)?.iter_mut().try_for_each(|group| limit_cpu(group, share))?;
+        }
+        if memory < u64::MAX {
+            for group in self.groups("memory", node)? {
+                limit_memory(group, memory)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Gives up the groups if another program has changed or removed one.
+    fn verify(&mut self) {
+        let undone = self.groups.values().flatten().find_map(|group| group.verify().err());
+        if undone.is_some() || !self.groups.values().flatten().all(Group::exists) {
+            self.undone = self.undone.take().or(undone);
+            self.keep_groups(&[]);
+        }
+    }
+
+    /// Takes each controller, and whether a rule needs it. Several may share a group.
+    fn lift_unneeded(&mut self, controllers: &[(&'static str, bool)]) -> Result<()> {
+        let needed = controllers.iter().filter(|(_, is_needed)| *is_needed);
+        let needed = needed.map(|(controller, _)| Hierarchy::of(controller));
+        self.keep_groups(&needed.collect::<Result<Vec<_>>>()?);
+        for (controller, _) in controllers.iter().filter(|(_, is_needed)| !is_needed) {
+            self.groups.values_mut().flatten().for_each(|group| group.lift(controller));
+        }
+        Ok(())
+    }
+
+    fn keep_groups(&mut self, kept: &[Hierarchy]) {
+        self.freezing = None;
+        self.count();
+        let removed = self.groups.iter().filter(|(hierarchy, _)| !kept.contains(hierarchy));
+        let kills = removed.flat_map(|(_, groups)| groups).map(Group::oom_kills).sum();
+        self.counted = self.counted.saturating_sub(kills);
+        self.groups.retain(|hierarchy, _| kept.contains(hierarchy));
+    }
+
     fn count(&mut self) {
         let counted: u64 = self.groups.values().flatten().map(Group::oom_kills).sum();
         self.unreported += counted.saturating_sub(std::mem::replace(&mut self.counted, counted));
     }
 
-    fn groups(&mut self, controller: &'static str, processes: &[u32]) -> Result<&mut [Group]> {
+    /// The groups that have all processes of the node, also those that it forks meanwhile.
+    fn groups(&mut self, controller: &'static str, node: &mut Family) -> Result<&mut [Group]> {
         let hierarchy = Hierarchy::of(controller)?;
-        if !self.groups.contains_key(&hierarchy) {
-            let groups = Group::all(&hierarchy, processes)?;
-            self.groups.insert(hierarchy.clone(), groups);
+        let groups = self.groups.entry(hierarchy.clone()).or_default();
+        for _ in 0..SEARCHES_MAX {
+            let mut outside = node.pids();
+            outside.retain(|pid| !groups.iter().any(|group| group.covers(*pid)));
+            if outside.is_empty() {
+                break;
+            }
+            outside.retain(|pid| !groups.iter().any(|group| group.admit(*pid)));
+            groups.extend(Group::all(&hierarchy, &outside)?);
         }
-        Ok(self.groups.entry(hierarchy).or_default())
+        Ok(groups)
     }
 
     /// By the freezer, since SIGCONT would also end a `pause`.
-    fn pause(&mut self, pause: Duration, every: Duration, processes: &[u32]) -> Result<()> {
+    fn freeze(&mut self, pauses: Vec<Pauses>, node: &mut Family) -> Result<()> {
         let mut switches = Vec::new();
-        for group in self.groups("freezer", processes)? {
+        for group in self.groups("freezer", node)? {
             switches.push(if group.is_v2 {
-                (group.borrow("cgroup.freeze")?, ["1", "0"])
+                (group.borrow("cgroup.freeze")?, ["0", "1"])
             } else {
-                (group.borrow("freezer.state")?, ["FROZEN", "THAWED"])
+                (group.borrow("freezer.state")?, ["THAWED", "FROZEN"])
             });
         }
-        for (path, states) in switches {
-            fs::write(&path, states[1]).context(|| format!("cannot set {}", path.display()))?;
-            let times = [pause, every.saturating_sub(pause)];
-            let step = move |n: usize| fs::write(&path, states[n % 2]).ok().map(|()| times[n % 2]);
-            self.repeated.push(Repeated::start(step)?);
-        }
+        let step = move || -> Result<Duration> {
+            let (is_frozen, lasts) = freezer_state(&pauses, now());
+            // The group of a container ends with it.
+            for (path, states) in switches.iter().filter(|(path, _)| path.exists()) {
+                let written = fs::write(path, states[usize::from(is_frozen)]);
+                written.context(|| format!("cannot set {}", path.display()))?;
+            }
+            Ok(lasts)
+        };
+        self.freezing = Some(Repeated::start(step()?, move || step().ok())?);
         Ok(())
     }
 }
 
+/// Whether any rule has a pause at this time, and how long none of them changes.
+fn freezer_state(rules: &[Pauses], time: Duration) -> (bool, Duration) {
+    let (mut is_frozen, mut lasts) = (false, Duration::MAX);
+    for &Pauses { began, length, every } in rules {
+        let phase = time.saturating_sub(began).as_nanos() % every.as_nanos();
+        let phase = Duration::from_nanos(phase as u64);
+        is_frozen |= phase < length;
+        lasts = lasts.min(if phase < length { length } else { every }.saturating_sub(phase));
+    }
+    (is_frozen, lasts)
+}
+
+fn limit_cpu(group: &mut Group, share: u64) -> Result<()> {
+    let quota = (share * PERIOD).div_ceil(WHOLE.cast_unsigned());
+    if group.is_v2 {
+        group.limit("cpu.max", &format!("{quota} {PERIOD}"))
+    } else {
+        group.limit("cpu.cfs_quota_us", &quota.to_string())
+    }
+}
+
 fn limit_memory(group: &mut Group, most: u64) -> Result<()> {
-    // What a process has before it is moved stays on the account of its former group.
-    let moved = group.processes.iter().filter(|_| group.is_new());
-    let before: u64 = moved.filter_map(|it| crate::status(it.pid()?, "RssAnon:")).sum();
-    let mut left = most.saturating_sub(before << 10);
+    let mut left = most.saturating_sub(group.uncharged_memory());
     let (limit, swap) = if group.is_v2 {
         ("memory.max", "memory.swap.max")
     } else {
@@ -133,83 +207,29 @@ fn limit_memory(group: &mut Group, most: u64) -> Result<()> {
     // A kernel without swap has no such file.
     let _ = group.limit(swap, "0");
     // Version 1 refuses a limit below what was taken since the move.
-    while !group.is_v2
-        && left < most.max(16 << 20)
-        && group.limit(limit, &left.to_string()).is_err()
-    {
-        left += 256 << 10;
+    while !group.is_v2 && group.limit(limit, &left.to_string()).is_err() {
+        if left >= group.number("memory.usage_in_bytes").max(most).max(16 << 20) {
+            break;
+        }
+        left += (left / 16).max(256 << 10);
     }
     group.limit(limit, &left.to_string())
 }
 
-/// The limit of open files that a process had. Dropping this puts it back.
-struct FileLimit {
-    process: ProcessId,
-    soft: u64,
-    _record: Recorded,
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-impl FileLimit {
-    /// `None` if the process has ended.
-    fn of(pid: u32) -> Result<Option<Self>> {
-        let Some((process, [soft, _])) = ProcessId::of(pid).zip(file_limits(pid)) else {
-            return Ok(None);
-        };
-        Ok(Some(Self { process, soft, _record: crate::record(&Change::Files(process, soft))? }))
-    }
-
-    fn set(&self, soft: u64) -> Result<Option<u32>> {
-        limit_files(self.process, soft)
-    }
-}
-
-impl Drop for FileLimit {
-    fn drop(&mut self) {
-        if let Err(e) = self.set(self.soft) {
-            log::warn!("a limit was not set back: {e}");
-        }
-    }
-}
-
-/// Sets only the soft limit: raising the hard one again would need another capability. Returns the
-/// pid, unless the process has ended.
-pub(crate) fn limit_files(process: ProcessId, soft: u64) -> Result<Option<u32>> {
-    let Some(pid) = process.pid() else { return Ok(None) };
-    let Some([_, hard]) = file_limits(pid) else { return Ok(None) };
-    let limit = Rlimit { current: Some(soft.min(hard)), maximum: Some(hard) };
-    let set = prlimit(Pid::from_raw(pid.cast_signed()), Resource::Nofile, limit);
-    set.map(|_| Some(pid)).context(|| format!("the limit of files of process {pid}"))
-}
-
-/// The soft limit and the hard one.
-fn file_limits(pid: u32) -> Option<[u64; 2]> {
-    let limits = fs::read_to_string(format!("/proc/{pid}/limits")).ok()?;
-    let mut both = limits.split_once("Max open files")?.1.split_whitespace().map(str::parse);
-    Some([both.next()?.ok()?, both.next()?.ok()?])
-}
-
-/// A thread that repeats a step until this is dropped.
-struct Repeated(Option<(Sender<()>, JoinHandle<()>)>);
-
-impl Repeated {
-    /// `step` gets its number, and returns the time until the next one.
-    fn start(step: impl Fn(usize) -> Option<Duration> + Send + 'static) -> Result<Self> {
-        let (ending, ended) = bounded(0);
-        let work = move || {
-            (0..)
-                .map_while(step)
-                .all(|time| ended.recv_timeout(time) == Err(RecvTimeoutError::Timeout));
-        };
-        let thread = std::thread::Builder::new().name("pressure".into()).spawn(work);
-        Ok(Self(Some((ending, thread.context(|| "a thread".into())?))))
-    }
-}
-
-impl Drop for Repeated {
-    fn drop(&mut self) {
-        if let Some((ending, thread)) = self.0.take() {
-            drop(ending);
-            let _ = thread.join();
-        }
+    #[test]
+    fn the_end_of_a_short_pause_does_not_end_a_long_one() {
+        let ms = Duration::from_millis;
+        let rules = [
+            Pauses { began: ms(0), length: ms(500), every: ms(1_000) },
+            Pauses { began: ms(50), length: ms(10), every: ms(100) },
+        ];
+        assert_eq!(
+            [60, 500, 550, 1_000].map(|time| freezer_state(&rules, ms(time))),
+            [(true, ms(90)), (false, ms(50)), (true, ms(10)), (true, ms(50))]
+        );
     }
 }

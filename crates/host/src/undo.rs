@@ -1,6 +1,6 @@
 //! Undoes a change that a killed helper has recorded (`kernel/recovery/undo.rs`).
 
-use crate::{cgroup, clock, command, pressure};
+use crate::{cgroup, clock, command, open_files};
 use raftq_common::error::{Context, Result};
 use raftq_kernel::recovery::undo::{Change, put_back};
 use std::path::Path;
@@ -15,7 +15,7 @@ pub(crate) fn undo(change: Change) -> Result<Option<String>> {
         Change::Setting { path, inode, former } => put_back(&path, inode, &former)
             .context(|| format!("cannot set {}", path.display()))?
             .then(|| format!("set {} back to {}", path.display(), former.trim())),
-        Change::Files(process, soft) => pressure::limit_files(process, soft)?
+        Change::Files(process, soft) => open_files::restore(process, soft)?
             .map(|pid| format!("set the limit of open files of process {pid} back to {soft}")),
         Change::Clocks { mark, processes } => match clock::reset(mark, &processes)? {
             0 => None,

@@ -10,6 +10,7 @@
 //! control_socket/  the transport of the API
 //! bpf/             maps and programs, for copies of packets and for secrets of TLS
 //! doctor           what this host is missing; distribution: how to install it
+//! family           the processes of a node
 //! systemd          its services
 //! poll, terminal, loop_device, state_directory
 //! ```
@@ -23,6 +24,7 @@ mod bpf;
 pub mod control_socket;
 pub mod distribution;
 pub mod doctor;
+pub mod family;
 pub mod firewall;
 pub mod loop_device;
 pub mod net;

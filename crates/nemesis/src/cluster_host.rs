@@ -7,7 +7,7 @@ use raftq_common::time::Nanos;
 use raftq_controller::job::{Failure, Job, JobResult};
 use raftq_core::packet::NodeId;
 use raftq_core::rules::Table;
-use raftq_core::rules::host_faults::HostFault;
+use raftq_core::rules::host_faults::{HostFault, Observed};
 use raftq_core::rules::table::{Fault, ProcessAction, Rule, Window};
 use raftq_datapath::monitor::Restarted;
 use raftq_harness::adapter::{Adapter, Admin};
@@ -47,48 +47,48 @@ fn changed(recorder: &Recorder, name: &str, change: &Change) {
     recorder.put(change.at.into(), PROCESSES, &what, &nodes, Some(&fact));
 }
 
-/// Does a job, and returns a remark on it.
-pub(super) fn perform(cluster: &Cluster, job: &Job) -> Result<Option<String>, Error> {
+/// Does a job, and returns what was observed.
+pub(super) fn perform(cluster: &Cluster, job: &Job) -> Result<Observed, Error> {
     let node = job.node;
     let undo = match (&job.host, job.undo, job.action) {
-        (Some(fault), false, _) => return cluster.inject(node, fault),
+        (Some(fault), false, _) => return cluster.inject(node, fault).map(Observed::Done),
         (Some(it), ..) if !matches!(it.fault, HostFault::PowerFailure(_)) => {
             return cluster.end(node, &it.rule);
         }
         (_, false, action) => return act(cluster, action, node),
         // Another rule has resumed or ended it meanwhile.
         (.., ProcessAction::Pause) if cluster.state(node) != cluster::NodeState::Paused => {
-            return Ok(None);
+            return Ok(Observed::DONE);
         }
         (.., ProcessAction::Pause) => ProcessAction::Resume,
         // Another rule has added it meanwhile.
-        (.., ProcessAction::Remove) if cluster.is_member(node) => return Ok(None),
+        (.., ProcessAction::Remove) if cluster.is_member(node) => return Ok(Observed::DONE),
         (.., ProcessAction::Remove) => ProcessAction::Add,
         _ => ProcessAction::Start,
     };
     act(cluster, undo, node)
 }
 
-fn act(cluster: &Cluster, action: ProcessAction, node: usize) -> Result<Option<String>, Error> {
-    let nothing_to_say = |()| None;
+fn act(cluster: &Cluster, action: ProcessAction, node: usize) -> Result<Observed, Error> {
+    let nothing_to_say = |()| Observed::DONE;
     match action {
         ProcessAction::Kill | ProcessAction::Crash => cluster.kill(node).map(nothing_to_say),
-        ProcessAction::Stop => cluster.stop(node),
+        ProcessAction::Stop => cluster.stop(node).map(Observed::Done),
         ProcessAction::Start => cluster.restart(node).map(nothing_to_say),
         ProcessAction::Pause => cluster.pause(node).map(nothing_to_say),
         ProcessAction::Resume => cluster.resume(node),
         ProcessAction::Restart => {
             cluster.kill(node).and_then(|()| cluster.restart(node)).map(nothing_to_say)
         }
-        ProcessAction::Roll => cluster.roll(node),
+        ProcessAction::Roll => cluster.roll(node).map(Observed::Done),
         ProcessAction::Wipe => cluster
             .kill(node)
             .and_then(|()| cluster.wipe(node))
             .and_then(|()| cluster.restart(node))
             .map(nothing_to_say),
         ProcessAction::Add => cluster.add(node).map(nothing_to_say),
-        ProcessAction::Remove => cluster.remove(node),
-        ProcessAction::Replace => cluster.replace(node),
+        ProcessAction::Remove => cluster.remove(node).map(Observed::Done),
+        ProcessAction::Replace => cluster.replace(node).map(Observed::Done),
         ProcessAction::Transfer => cluster.transfer(node).map(nothing_to_say),
         ProcessAction::Compact => cluster.compact(node).map(nothing_to_say),
         ProcessAction::Defragment => {
@@ -96,8 +96,8 @@ fn act(cluster: &Cluster, action: ProcessAction, node: usize) -> Result<Option<S
         }
         ProcessAction::AddLearner => cluster.add_by(Admin::AddLearner, node).map(nothing_to_say),
         ProcessAction::Promote => cluster.administer(Admin::Promote, node).map(nothing_to_say),
-        ProcessAction::Upgrade => cluster.upgrade(node, true),
-        ProcessAction::Downgrade => cluster.upgrade(node, false),
+        ProcessAction::Upgrade => cluster.upgrade(node, true).map(Observed::Done),
+        ProcessAction::Downgrade => cluster.upgrade(node, false).map(Observed::Done),
         ProcessAction::Host(_) => {
             unreachable!("faults of hosts have settings, and go to `inject`")
         }

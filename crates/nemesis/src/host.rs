@@ -10,17 +10,17 @@ use super::calls::Calls;
 use super::cluster_host;
 use super::discovered::Found;
 pub use super::discovered::RoleReport;
-use super::foreign::{Foreign, NOT_ALLOWED, has_ended_early, is_started_by_client};
+use super::foreign::{Acted, Foreign, NOT_ALLOWED, is_started_by_client};
 use super::healer::{Healer, HealerThread};
 use super::permission::FaultFlags;
 use super::steady::SteadyState;
 use raftq_attach::attached::Attached;
 use raftq_common::Error;
 use raftq_common::time::Nanos;
-use raftq_controller::job::{Done, Failure, Job, JobResult};
+use raftq_controller::job::{Failure, Job, JobResult};
 use raftq_core::membership::NodeBits;
 use raftq_core::packet::NodeId;
-use raftq_core::rules::host_faults::HostAction;
+use raftq_core::rules::host_faults::{HostAction, Observed};
 use raftq_core::rules::table::{Fault, Node, ProcessAction};
 use raftq_datapath::monitor::RestartNotifier;
 use raftq_harness::adapter::{Joining, LeaderSource};
@@ -282,9 +282,10 @@ impl Host {
             (None, _) => self.perform_foreign(job),
         };
         match done {
-            Ok(Some(remark)) if has_ended_early(&remark) => Err(Failure::Missed(remark)),
+            Ok(Observed::Done(remark)) => Ok(remark),
+            Ok(Observed::Missed(why)) => Err(Failure::Missed(why)),
             Err(why) if self.leaves_fault(job) => Err(Failure::Left(why)),
-            done => done.map_err(Failure::Failed),
+            Err(why) => Err(Failure::Failed(why)),
         }
     }
 
@@ -301,7 +302,7 @@ impl Host {
         }
     }
 
-    fn perform_foreign(&self, job: &Job) -> Done {
+    fn perform_foreign(&self, job: &Job) -> Acted {
         use ProcessAction::{Crash, Kill, Pause, Restart, Resume, Start, Stop};
         let (foreign, permission) =
             self.foreign.as_ref().zip(self.allows.permission()).ok_or(NOT_ALLOWED)?;

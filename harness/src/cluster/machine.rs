@@ -10,7 +10,7 @@ use crate::process::Launch;
 use crate::process_tree::ProcessTree;
 use nix::sys::signal::Signal;
 use raftq_common::process::Stat;
-use raftq_core::rules::host_faults::{Activation, Request};
+use raftq_core::rules::host_faults::{Activation, Observed, Request};
 use serde::{Deserialize, Serialize};
 use std::fmt::Debug;
 use std::fs;
@@ -55,8 +55,8 @@ pub trait Machine: Debug + Send {
     fn program(&self) -> Result<Program>;
     /// Sets the file of this host that gets the node's output from its next start on.
     fn log_to(&mut self, _output: PathBuf) {}
-    /// Acts on the node. Returns when that has taken effect, maybe with a remark.
-    fn act(&mut self, action: &NodeAction) -> Result<Option<String>>;
+    /// Acts on the node. Returns when that has taken effect.
+    fn act(&mut self, action: &NodeAction) -> Result<Observed>;
     /// The exit status, if the node has ended by itself since its last start. That is also known
     /// after a `kill` or `stop` that came too late.
     fn ended(&mut self) -> Option<String>;
@@ -103,7 +103,7 @@ impl LocalNode {
         }
     }
 
-    fn ask(&mut self, request: &Request) -> Result<Option<String>> {
+    fn ask(&mut self, request: &Request) -> Result<Observed> {
         if let Some(helper) = &mut self.helper {
             return helper.ask(request);
         }
@@ -115,7 +115,7 @@ impl LocalNode {
     /// Lets the node's processes end. Returns a remark on the OOM killer.
     fn release(&mut self) -> Option<String> {
         // If the helper is gone, nothing waits for it.
-        self.helper.as_mut()?.ask(&Request::Release).ok()?
+        self.helper.as_mut()?.ask(&Request::Release).ok()?.remark()
     }
 
     /// Sends SIGKILL to all processes. Returns the status of the first, unless `ended` has it.
@@ -174,7 +174,7 @@ impl LocalNode {
         let family = ProcessTree::spawn(helper.gate(launch, self.is_formatted))?;
         family.await_stop()?;
         helper.ask(&Request::Adopt(family.pids()))?;
-        self.family.insert(family).resume()
+        self.family.insert(family).resume().map(drop)
     }
 
     fn kill(&mut self) -> Result<()> {
@@ -250,13 +250,15 @@ impl Machine for LocalNode {
         self.output = output;
     }
 
-    fn act(&mut self, action: &NodeAction) -> Result<Option<String>> {
+    fn act(&mut self, action: &NodeAction) -> Result<Observed> {
         match action {
             NodeAction::Start(joining) => self.start(joining)?,
             NodeAction::Kill => self.kill()?,
-            NodeAction::Stop => return self.stop(),
-            NodeAction::Pause => self.family.iter().try_for_each(ProcessTree::pause)?,
-            NodeAction::Resume => self.family.iter().try_for_each(ProcessTree::resume)?,
+            NodeAction::Stop => return self.stop().map(Observed::Done),
+            NodeAction::Pause => self.family.iter_mut().try_for_each(ProcessTree::pause)?,
+            NodeAction::Resume => {
+                return self.family.as_mut().map_or(Ok(Observed::DONE), ProcessTree::resume);
+            }
             NodeAction::Wipe => self.wipe()?,
             NodeAction::Inject(fault) => {
                 self.ask(&Request::Adopt(self.pids()))?;
@@ -266,7 +268,7 @@ impl Machine for LocalNode {
             NodeAction::Sync if self.is_formatted => return self.ask(&Request::Sync),
             NodeAction::Sync => {}
         }
-        Ok(None)
+        Ok(Observed::DONE)
     }
 
     fn ended(&mut self) -> Option<String> {

@@ -43,7 +43,7 @@ use exit_monitor::ExitMonitor;
 use exits::Deaths;
 use node::Node;
 use place::Net;
-use raftq_core::rules::host_faults::Activation;
+use raftq_core::rules::host_faults::{Activation, Observed};
 use std::fmt::Write;
 use std::fs;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
@@ -359,8 +359,8 @@ impl Cluster {
         self.node(i).pause()
     }
 
-    /// Resumes a paused node. Returns a remark on it.
-    pub fn resume(&self, i: usize) -> Result<Option<String>> {
+    /// Resumes a paused node. Returns whether its pause has lasted.
+    pub fn resume(&self, i: usize) -> Result<Observed> {
         self.node(i).resume()
     }
 
@@ -401,7 +401,7 @@ impl Cluster {
     }
 
     /// Ends the fault of this rule. A node that has exited because of it is started again.
-    pub fn end(&self, i: usize, rule: &str) -> Result<Option<String>> {
+    pub fn end(&self, i: usize, rule: &str) -> Result<Observed> {
         let joining = self.joining(i);
         self.node(i).end(rule, &joining)
     }

@@ -12,7 +12,7 @@ use crate::process::end_of;
 use crate::text::on_terminal;
 use crate::{Error, Result};
 use raftq_common::host_fault::Script;
-use raftq_core::rules::host_faults::{Activation, HostFault};
+use raftq_core::rules::host_faults::{Activation, HostFault, Observed};
 use std::fs::OpenOptions;
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -167,7 +167,7 @@ impl Node {
             NodeState::Running | NodeState::Paused => {}
             other => return Err(self.cannot("be stopped", &other)),
         }
-        let killed = self.machine.act(&NodeAction::Stop)?;
+        let killed = self.machine.act(&NodeAction::Stop)?.remark();
         self.state();
         self.state = NodeState::Down;
         let how = killed.as_deref().unwrap_or("stopped");
@@ -186,14 +186,14 @@ impl Node {
         self.note("paused")
     }
 
-    pub(super) fn resume(&mut self) -> Result<Option<String>> {
-        let remark = match self.state() {
+    pub(super) fn resume(&mut self) -> Result<Observed> {
+        let observed = match self.state() {
             NodeState::Paused => self.machine.act(&NodeAction::Resume)?,
             other => return Err(self.cannot("be resumed", &other)),
         };
         self.state = NodeState::Running;
         self.changed(ChangedTo::Resumed, now(), "resumed");
-        self.note("resumed").map(|()| remark)
+        self.note("resumed").map(|()| observed)
     }
 
     pub(super) fn wipe(&mut self) -> Result<()> {
@@ -236,11 +236,11 @@ impl Node {
         if let HostFault::Command(Script { undo: None, .. }) = fault {
             self.excuses.command_done(rule, now());
         }
-        self.note_fault(rule, "begins", done)
+        self.note_fault(rule, "begins", done).map(Observed::remark)
     }
 
     /// Ends the fault of this rule. A node that has exited because of it is started again.
-    pub(super) fn end(&mut self, rule: &str, joining: &Joining) -> Result<Option<String>> {
+    pub(super) fn end(&mut self, rule: &str, joining: &Joining) -> Result<Observed> {
         self.state();
         let done = self.machine.act(&NodeAction::End(rule.to_owned()));
         let done = self.note_fault(rule, "ends", done);
@@ -259,17 +259,15 @@ impl Node {
         self.machine.act(&NodeAction::End(rule)).map(drop)
     }
 
-    fn note_fault(
-        &self,
-        rule: &str,
-        step: &str,
-        done: Result<Option<String>>,
-    ) -> Result<Option<String>> {
+    fn note_fault(&self, rule: &str, step: &str, done: Result<Observed>) -> Result<Observed> {
         let hide = |text: &str| self.adapter.secrets().hide(text);
         let done = done
-            .map(|remark| remark.as_deref().map(hide))
+            .map(|observed| match observed {
+                Observed::Done(remark) => Observed::Done(remark.as_deref().map(hide)),
+                Observed::Missed(why) => Observed::Missed(hide(&why)),
+            })
             .map_err(|e| Error::new(hide(&e.to_string())));
-        let remark = done.clone().unwrap_or_else(|e| Some(e.to_string()));
+        let remark = done.clone().map_or_else(|e| Some(e.to_string()), Observed::remark);
         let remark = remark.map_or(String::new(), |remark| format!(": {remark}"));
         self.note(&format!("\"{rule}\" {step}{remark}")).and(done)
     }

@@ -23,7 +23,7 @@ fn a_full_disk_has_no_space_until_the_fault_ends() {
     for mut host in each_disk() {
         host.begin("{ disk: full }");
         assert_eq!(host.node.ask("append('log', b'x' * 100_000)"), "ENOSPC");
-        host.end();
+        assert_eq!(host.try_end().is_ok(), host.has_layer, "only the layer sees the effect");
         // XFS frees the space in the background.
         let is_free = || (host.node.ask("append('log', b'x' * 100_000)") == "ok").then_some(());
         wait_for("free space", LIMIT, STEP, is_free).expect("it is back");

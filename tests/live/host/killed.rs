@@ -69,6 +69,19 @@ fn clean_undoes_the_faults_of_a_killed_helper_and_spares_a_living_one() {
 }
 
 #[test]
+fn clean_reaches_a_child_that_was_forked_after_the_helper_was_killed() {
+    let mut host = Host::new(None);
+    let [_, before] = host.state();
+    host.begin("{ files: 99 }");
+    host.kill_helper();
+    let child = host.node.ask("(child := subprocess.Popen('cat', stdin=subprocess.PIPE)).pid");
+    let limits = || fs::read_to_string(format!("/proc/{child}/limits")).expect("it runs");
+    assert_ne!(limits(), before);
+    assert!(host.clean().0);
+    assert_eq!(limits(), before);
+}
+
+#[test]
 fn the_guardian_thaws_the_node_of_a_raftq_that_was_killed_with_its_helper() {
     let net = Net::new(Shape::Namespaces, 2);
     let _server = net.serve(0, "tcp", Family::V4);

@@ -4,6 +4,7 @@
 mod cgroups;
 mod clocks;
 mod disks;
+mod effects;
 mod holds;
 mod killed;
 mod limits;
@@ -14,7 +15,7 @@ use nix::unistd::Pid;
 use raftq_common::clock::wait_for;
 use raftq_common::host_fault::{DiskPlan, FileSystem};
 use raftq_common::process::Stat;
-use raftq_core::rules::host_faults::{Activation, Request, Response};
+use raftq_core::rules::host_faults::{Activation, Observed, Request, Response};
 use raftq_harness::owner::Scratch;
 use raftq_testkit::network::{LIMIT, RAFTQ, STEP};
 use serde_json::{Value, json};
@@ -131,7 +132,15 @@ fn begin(rule: &str, action: &str, seed: u64) -> Request {
     Request::Inject(Activation { rule: rule.into(), fault, seed, optional: false })
 }
 
+/// A fault that has missed its node is an error here.
 fn request(helper: &mut Dialogue, request: &Request) -> Response {
+    match observe(helper, request)? {
+        Observed::Done(remark) => Ok(remark),
+        Observed::Missed(why) => Err(why),
+    }
+}
+
+fn observe(helper: &mut Dialogue, request: &Request) -> Response<Observed> {
     serde_json::from_value(helper.ask(&json!(request).to_string())).expect("a response")
 }
 

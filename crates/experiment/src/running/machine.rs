@@ -2,6 +2,7 @@
 
 use raftq_common::Error;
 use raftq_common::error::Result;
+use raftq_core::rules::host_faults::Observed;
 use raftq_harness::adapter::{Joining, Program};
 use raftq_harness::cluster::{Machine, NodeAction};
 use raftq_nemesis::foreign::{Foreign, NOT_ALLOWED};
@@ -33,7 +34,7 @@ impl Machine for ForeignNode {
         Ok(Program { path: self.origin.clone(), ..Program::default() })
     }
 
-    fn act(&mut self, action: &NodeAction) -> Result<Option<String>> {
+    fn act(&mut self, action: &NodeAction) -> Result<Observed> {
         let permission = self.permission.ok_or_else(|| Error::new(NOT_ALLOWED))?;
         self.all.act(permission, self.node, action, true).map_err(Error::new)
     }

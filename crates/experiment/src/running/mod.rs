@@ -21,7 +21,7 @@ use raftq_common::Error;
 use raftq_common::text::shown;
 use raftq_controller::Reach;
 use raftq_core::rules::Table;
-use raftq_core::rules::host_faults::Needs;
+use raftq_core::rules::host_faults::{Needs, Observed};
 use raftq_core::rules::table::{Fault, ProcessAction};
 use raftq_discover::names::Names;
 use raftq_discover::{member_states, pinned};
@@ -230,7 +230,7 @@ impl Running {
 
     fn unattached(&self) -> Foreign {
         if self.wanted.target.is_remote {
-            Foreign::remote(|_, _| Ok(None))
+            Foreign::remote(|_, _| Ok(Observed::DONE))
         } else {
             Foreign::default()
         }

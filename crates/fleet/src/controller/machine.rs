@@ -6,6 +6,7 @@ use crate::lock;
 use crate::messages::{Part, RequestBody, Step};
 use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
 use raftq_common::error::Context;
+use raftq_core::rules::host_faults::Observed;
 use raftq_harness::adapter::{Adapter, Joining, Program};
 use raftq_harness::cluster::{Machine, NodeAction};
 use raftq_harness::{Error, Result};
@@ -132,18 +133,18 @@ impl Machine for Remote {
         self.output = output;
     }
 
-    fn act(&mut self, action: &NodeAction) -> Result<Option<String>> {
-        let ask = || self.ask::<(Option<String>, Option<String>)>(Step::Act(action.clone()));
+    fn act(&mut self, action: &NodeAction) -> Result<Observed> {
+        let ask = || self.ask::<(Observed, Option<String>)>(Step::Act(action.clone()));
         if let NodeAction::Start(_) = action {
             let mut log = lock(&self.shared.log);
             let file = OpenOptions::new().create(true).append(true).open(&self.output);
             log.file = Some(file.context(|| format!("the log {}", self.output.display()))?);
             *lock(&self.shared.ended) = None;
-            let (remark, ended) = ask()?;
+            let (observed, ended) = ask()?;
             self.shared.set_down(ended.is_some());
-            return Ok(remark);
+            return Ok(observed);
         }
-        let (remark, ended) = ask()?;
+        let (observed, ended) = ask()?;
         if ended.is_some() || matches!(action, NodeAction::Kill | NodeAction::Stop) {
             self.shared.set_down(true);
         }
@@ -153,7 +154,7 @@ impl Machine for Remote {
         if ended.is_some() {
             *lock(&self.shared.ended) = ended;
         }
-        Ok(remark)
+        Ok(observed)
     }
 
     fn ended(&mut self) -> Option<String> {

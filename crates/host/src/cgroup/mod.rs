@@ -79,7 +79,7 @@ pub struct Group {
     pub path: PathBuf,
     pub(crate) is_v2: bool,
     /// The processes that it is for.
-    pub(crate) processes: Vec<ProcessId>,
+    processes: Vec<ProcessId>,
     inode: u64,
     hierarchy: Hierarchy,
     /// If raftq has made it: where its processes come from, and its record.
@@ -153,9 +153,57 @@ impl Group {
         Ok(all)
     }
 
-    /// Whether the processes were moved into it.
-    pub(crate) fn is_new(&self) -> bool {
-        self.made.is_some()
+    /// Whether it is still there. A runtime removes the group of a node that has ended.
+    pub(crate) fn exists(&self) -> bool {
+        self.path.metadata().is_ok_and(|about| about.ino() == self.inode)
+    }
+
+    /// Whether a process is in it, or is ending.
+    pub(crate) fn covers(&self, pid: u32) -> bool {
+        self.hierarchy.group_of(pid).is_none_or(|group| group.starts_with(&self.path))
+            || Stat::of(pid).is_none_or(Stat::is_ending)
+    }
+
+    /// Moves a process into it that is where its other processes were. Returns whether it did.
+    pub(crate) fn admit(&self, pid: u32) -> bool {
+        let group = self.hierarchy.group_of(pid);
+        self.made.as_ref().is_some_and(|(home, _)| group.as_ref() == Some(home))
+            && fs::write(self.path.join("cgroup.procs"), pid.to_string()).is_ok()
+    }
+
+    /// The bytes that its processes had before they were moved, which their former group counts.
+    pub(crate) fn uncharged_memory(&self) -> u64 {
+        let moved = self.processes.iter().filter(|_| self.made.is_some());
+        let used: u64 = moved.filter_map(|process| crate::status(process.pid()?, "RssAnon:")).sum();
+        let stat = fs::read_to_string(self.path.join("memory.stat")).unwrap_or_default();
+        let charged = crate::number_after(&stat, if self.is_v2 { "anon" } else { "rss" });
+        (used << 10).saturating_sub(charged.unwrap_or(0))
+    }
+
+    /// The number in one of its files, or 0.
+    pub(crate) fn number(&self, file: &str) -> u64 {
+        fs::read_to_string(self.path.join(file)).unwrap_or_default().trim().parse().unwrap_or(0)
+    }
+
+    /// Puts the settings of one controller back.
+    pub(crate) fn lift(&mut self, controller: &str) {
+        // Version 2 has `cgroup.freeze`.
+        let prefix = if self.is_v2 && controller == "freezer" { "cgroup" } else { controller };
+        self.put_back(&format!("{prefix}."));
+    }
+
+    /// Puts back the settings whose names begin with this.
+    fn put_back(&mut self, prefix: &str) {
+        self.settings.retain(|path, setting| {
+            let name = path.file_name().unwrap_or_default().to_string_lossy();
+            if name.starts_with(prefix)
+                && !setting.is_replaced(path)
+                && let Err(e) = put_back(path, self.inode, &setting.former)
+            {
+                log::warn!("{} was not set back ({e})", path.display());
+            }
+            !name.starts_with(prefix)
+        });
     }
 
     /// Sets a limit, which is a number and maybe a period. A lower one that the group has stays.
@@ -168,7 +216,8 @@ impl Group {
         }
         let setting = self.keep(file)?;
         let is_lower = amount(&setting.former).is_some_and(|it| Some(it) <= amount(value));
-        if !is_lower {
+        if !is_lower || setting.shown.is_some() {
+            let value = if is_lower { &setting.former } else { value };
             fs::write(&path, value).context(|| format!("cannot set {}", path.display()))?;
         }
         setting.shown = fs::read_to_string(&path).ok();
@@ -245,7 +294,7 @@ impl Group {
     /// that has ended, with its count. Then a kill on the host counts as the effect of its limit.
     pub(crate) fn oom_kills(&self) -> u64 {
         let ([own, of_host], now) = (self.earlier_kills, oom_kills(&self.path, self.is_v2));
-        if self.path.metadata().is_ok_and(|it| it.ino() == self.inode) {
+        if self.exists() {
             return now.saturating_sub(own);
         }
         let is_limited = self.settings.keys().any(|it| it.file_stem() == Some("memory".as_ref()));
@@ -261,13 +310,7 @@ impl Setting {
 
 impl Drop for Group {
     fn drop(&mut self) {
-        for (path, setting) in std::mem::take(&mut self.settings) {
-            if !setting.is_replaced(&path)
-                && let Err(e) = put_back(&path, self.inode, &setting.former)
-            {
-                log::warn!("{} was not set back ({e})", path.display());
-            }
-        }
+        self.put_back("");
         if let Some(Err(e)) = self.made.take().map(|(home, _record)| remove(&self.path, &home)) {
             log::warn!("a cgroup was not removed: {e}");
         }

@@ -23,8 +23,9 @@ mod tracer;
 
 use findings::Findings;
 use patch::{Memory, Plan};
-use raftq_common::error::{Context, Result};
+use raftq_common::error::{Context, Error, Result};
 use raftq_common::host_fault::Skew;
+use raftq_kernel::family::Family;
 use raftq_kernel::recovery::undo::{Change, ProcessId, Recorded};
 use shift::{Skews, real};
 use std::collections::BTreeMap;
@@ -48,17 +49,36 @@ struct Traced {
 }
 
 impl Clocks {
-    pub(crate) fn begin(&mut self, rule: &str, skew: Skew, processes: &[u32]) -> Result<()> {
+    pub(crate) fn begin(&mut self, rule: &str, skew: Skew, node: &mut Family) -> Result<()> {
         self.skews.begin(rule, skew, real());
         self.rules.insert(rule.to_owned(), (skew.clocks, std::mem::take(&mut self.between)));
         if self.traced.is_none() {
             let mark = fastrand::u32(1..);
             self.traced = Some(Traced { tracing: Tracing::start(mark)?, mark, records: vec![] });
         }
-        self.adopt(processes)
+        self.follow(node)
     }
 
-    pub(crate) fn adopt(&mut self, processes: &[u32]) -> Result<()> {
+    /// Applies the faults to all processes of a node. What a traced one forks is traced, too.
+    pub(crate) fn follow(&mut self, node: &mut Family) -> Result<()> {
+        if self.traced.is_none() {
+            return Ok(());
+        }
+        let mut known = node.pids();
+        self.adopt(&known)?;
+        for _ in 0..crate::SEARCHES_MAX {
+            let mut new = node.pids();
+            new.retain(|pid| !known.contains(pid) && crate::status(*pid, "TracerPid:") == Some(0));
+            if new.is_empty() {
+                return Ok(());
+            }
+            self.adopt(&new)?;
+            known.extend(new);
+        }
+        Err(Error::new("it forks faster than its processes can be traced"))
+    }
+
+    fn adopt(&mut self, processes: &[u32]) -> Result<()> {
         let Some(Traced { tracing, mark, records }) = &mut self.traced else { return Ok(()) };
         if !processes.is_empty() {
             let processes = processes.iter().filter_map(|pid| ProcessId::of(*pid)).collect();

@@ -29,6 +29,8 @@ pub(crate) struct Faults {
 #[derive(Default)]
 struct State {
     active: BTreeMap<String, Active>,
+    /// How many operations have failed with ENOSPC.
+    without_space: u64,
     /// Whether the node is being killed. It cannot end while an operation waits.
     is_released: bool,
 }
@@ -105,6 +107,15 @@ impl Faults {
         state.active.values_mut().for_each(|it| it.sweep.end_process());
         drop(state);
         self.changed.notify_all();
+    }
+
+    /// Counts the error of an operation, if a full disk has caused it.
+    pub(super) fn count_error(&self, error: &io::Error) {
+        lock(&self.state).without_space += u64::from(error.kind() == io::ErrorKind::StorageFull);
+    }
+
+    pub(super) fn without_space(&self) -> u64 {
+        lock(&self.state).without_space
     }
 
     pub(super) fn may_sync_fail(&self) -> bool {

@@ -43,10 +43,13 @@ use nix::mount::{MsFlags, mount, umount};
 use nix::sched::{CloneFlags, unshare};
 use raftq_common::clock::wait_for;
 use raftq_common::error::{Context, Error, Result};
+use raftq_common::file_operations::AFFECTED;
 use raftq_common::host_fault::{DiskPlan, FileSystem, IoFault};
 use raftq_common::process::{self, Signal};
+use raftq_core::rules::host_faults::Observed;
 use raftq_kernel::loop_device;
 use rustix::fs::{FallocateFlags, fallocate, syncfs};
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
 use std::os::fd::AsRawFd;
@@ -82,7 +85,8 @@ pub(crate) struct Disk {
     is_new: bool,
     /// A file without a name that takes all free space.
     filler: Option<Arc<File>>,
-    is_full: bool,
+    /// The rules that fill it, each with the count of operations without space at its start.
+    filled_by: BTreeMap<String, u64>,
 }
 
 impl Disk {
@@ -112,7 +116,7 @@ impl Disk {
             layer: None,
             is_new: true,
             filler: None,
-            is_full: false,
+            filled_by: BTreeMap::new(),
         };
         disk.format().map(|()| disk)
     }
@@ -200,13 +204,35 @@ impl Disk {
         Ok((!remarks.is_empty()).then(|| remarks.join("; ")))
     }
 
-    pub(crate) fn set_full(&mut self, is_full: bool) -> Result<()> {
-        (self.is_full, self.filler) = (is_full, None);
+    /// Takes all free space until this rule ends.
+    pub(crate) fn fill(&mut self, rule: &str) -> Result<()> {
+        self.filled_by.insert(rule.into(), self.faults.without_space());
+        self.adjust_filler()
+    }
+
+    /// Ends the rule, if it has filled the disk.
+    pub(crate) fn free(&mut self, rule: &str) -> Option<Result<Observed>> {
+        let before = self.filled_by.remove(rule)?;
+        let freed = self.adjust_filler();
+        let observed = match (self.faults.without_space() - before, self.why_no_layer()) {
+            (0, Some(why)) => Observed::Missed(format!("its operations cannot be seen: {why}")),
+            (0, None) => Observed::Missed("no operation of the disk needed new space".into()),
+            (failed, _) => Observed::Done(Some(format!("{AFFECTED}{failed}"))),
+        };
+        Some(freed.map(|()| observed))
+    }
+
+    fn adjust_filler(&mut self) -> Result<()> {
+        let is_full = !self.filled_by.is_empty();
+        let kept = self.filler.take().filter(|_| is_full);
         if let Some(mut names) = self.layer.as_ref().and_then(|layer| layer.cache.names()) {
             names.set_full(is_full).context(|| "freeing the space of removed files".into())?;
         }
         if is_full {
-            let filler = nameless(&self.root()?).context(|| "filling the disk".into())?;
+            let filler = match kept {
+                Some(kept) => kept,
+                None => Arc::new(nameless(&self.root()?).context(|| "filling the disk".into())?),
+            };
             let (mut size, mut step) = (0, SIZE);
             while step >= PAGE as u64 {
                 match fallocate(&filler, FallocateFlags::empty(), size, step) {
@@ -215,7 +241,7 @@ impl Disk {
                     Err(e) => return Err(e).context(|| "filling the disk".into()),
                 }
             }
-            let filler = self.filler.insert(Arc::new(filler));
+            let filler = self.filler.insert(filler);
             if let Some(layer) = &self.layer {
                 *lock(&layer.cache.filler) = Arc::downgrade(filler);
             }
@@ -275,7 +301,7 @@ impl Disk {
             let layer = Mounted::new(&self.directory, root, names, Arc::clone(&self.faults));
             self.layer = Some(layer.context(|| "mounting the FUSE layer".into())?);
         }
-        self.set_full(self.is_full)
+        self.adjust_filler()
     }
 
     fn unmount(&mut self) -> Result<()> {

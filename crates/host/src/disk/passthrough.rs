@@ -137,6 +137,7 @@ impl Backend {
         let (below, is_delayed) = (Arc::clone(self), fate.is_delayed());
         let job = move || {
             let result = work(&below, below.faults.wait(&fate).and(below.cache.catch_up()));
+            let result = result.inspect_err(|error| below.faults.count_error(error));
             below.faults.wait_after(&fate);
             done(result);
         };

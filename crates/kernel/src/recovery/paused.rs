@@ -8,6 +8,7 @@ use super::undo::{self, ProcessId};
 use crate::state_directory::directory;
 use nix::errno::Errno;
 use raftq_common::clock::Deadline;
+use raftq_common::pause::Pause;
 use raftq_common::process::{self, Stat};
 use raftq_core::time::Nanos;
 use std::fs;
@@ -35,6 +36,19 @@ impl Pidfd {
         Ok(Self { fd, who: who.ok_or(Errno::ESRCH)? })
     }
 
+    /// This process, unless it has ended.
+    pub fn of(who: ProcessId) -> io::Result<Self> {
+        let fd = process::open(who.pid)?;
+        who.pid().ok_or(Errno::ESRCH)?;
+        Ok(Self { fd, who })
+    }
+
+    /// What identifies it.
+    #[must_use]
+    pub fn id(&self) -> ProcessId {
+        self.who
+    }
+
     /// Its process id.
     #[must_use]
     pub fn pid(&self) -> u32 {
@@ -52,20 +66,6 @@ impl Pidfd {
     pub fn ends_within(&self, limit: Nanos) -> bool {
         process::ends_before(&self.fd, Deadline::after(limit.into()))
     }
-
-    /// Whether none of its threads runs any more.
-    #[must_use]
-    pub fn is_stopped(&self) -> bool {
-        let tasks = fs::read_dir(format!("/proc/{}/task", self.who.pid));
-        let stopped = |task: fs::DirEntry| {
-            let stat = fs::read(task.path().join("stat")).unwrap_or_default();
-            // A thread that ended meanwhile does not run either.
-            String::from_utf8_lossy(&stat).rsplit_once(')').is_none_or(|(_, rest)| {
-                matches!(rest.trim_start().chars().next(), Some('T' | 't' | 'Z' | 'X'))
-            })
-        };
-        tasks.is_ok_and(|tasks| tasks.flatten().all(stopped))
-    }
 }
 
 /// The processes that this raftq has stopped.
@@ -77,10 +77,17 @@ pub struct Paused {
 
 #[derive(Debug, Default)]
 struct State {
-    /// The stopped processes, each with the node that it belongs to.
-    held: Vec<(usize, Pidfd)>,
+    /// The stopped processes, children before their parents.
+    held: Vec<Held>,
     /// Whether no process may be stopped, because raftq is detaching.
     closed: bool,
+}
+
+#[derive(Debug)]
+struct Held {
+    node: usize,
+    process: Pidfd,
+    pause: Pause,
 }
 
 impl Paused {
@@ -96,10 +103,11 @@ impl Paused {
         if state.closed {
             return Err(io::Error::other("raftq detaches from the cluster"));
         }
-        state.held.extend(processes.into_iter().map(|process| (node, process)));
-        let of_node = |held: &&(usize, Pidfd)| held.0 == node;
+        let count = processes.len();
+        let hold = |process: Pidfd| Held { node, pause: Pause::new(process.pid()), process };
+        state.held.splice(..0, processes.into_iter().map(hold));
         let stopped = write(&self.path, &state.held).and_then(|()| {
-            state.held.iter().filter(of_node).try_for_each(|p| p.1.send(Signal::STOP))
+            state.held[..count].iter().try_for_each(|held| held.process.send(Signal::STOP))
         });
         if stopped.is_err() {
             let _ = self.go_on(&mut state, |of| of == node);
@@ -108,16 +116,24 @@ impl Paused {
     }
 
     /// Whether all processes of a node that were sent SIGSTOP have stopped running.
+    pub fn stand_still(&self, node: usize) -> io::Result<bool> {
+        let mut state = self.lock();
+        let mut own = state.held.iter_mut().filter(|held| held.node == node);
+        own.try_fold(true, |all, held| Ok(held.pause.advance(&held.process.fd)? && all))
+    }
+
+    /// Why the pause of a node has not lasted, if one of its processes has got SIGCONT.
     #[must_use]
-    pub fn stand_still(&self, node: usize) -> bool {
+    pub fn interruption(&self, node: usize) -> Option<String> {
         let state = self.lock();
-        state.held.iter().filter(|held| held.0 == node).all(|held| held.1.is_stopped())
+        let mut own = state.held.iter().filter(|held| held.node == node);
+        own.find_map(|held| held.pause.interruption(&held.process.fd))
     }
 
     /// Whether processes of a node are stopped.
     #[must_use]
     pub fn has(&self, node: usize) -> bool {
-        self.lock().held.iter().any(|held| held.0 == node)
+        self.lock().held.iter().any(|held| held.node == node)
     }
 
     /// Continues the processes of a node; returns how many.
@@ -142,7 +158,7 @@ impl Paused {
     fn go_on(&self, state: &mut State, of: impl Fn(usize) -> bool) -> io::Result<usize> {
         let before = state.held.len();
         let mut failed = Ok(());
-        state.held.retain(|(node, process)| {
+        state.held.retain(|Held { node, process, .. }| {
             let sent = if of(*node) { process.send(Signal::CONT) } else { return true };
             let keep = sent.is_err();
             failed = std::mem::replace(&mut failed, Ok(())).and(sent);
@@ -174,8 +190,7 @@ pub fn resume_all(run_id: &str) -> io::Result<usize> {
     };
     let mut count = 0;
     for who in known {
-        let Ok(process) = Pidfd::open(who.pid) else { continue };
-        if process.who == who {
+        if let Ok(process) = Pidfd::of(who) {
             process.send(Signal::CONT)?;
             count += 1;
         }
@@ -205,14 +220,14 @@ fn path_of(run_id: &str) -> PathBuf {
 
 /// Writes the list, or deletes it if it is empty. The file is replaced by renaming, so that a
 /// reader never sees half of it.
-fn write(path: &Path, held: &[(usize, Pidfd)]) -> io::Result<()> {
+fn write(path: &Path, held: &[Held]) -> io::Result<()> {
     if held.is_empty() {
         return remove(path);
     }
     let half = path.with_extension("half");
     let mut options = fs::File::options();
     let mut file = options.write(true).create(true).truncate(true).mode(0o600).open(&half)?;
-    let known: Vec<ProcessId> = held.iter().map(|(_, process)| process.who).collect();
+    let known: Vec<ProcessId> = held.iter().map(|held| held.process.who).collect();
     serde_json::to_writer(&mut file, &known)?;
     file.write_all(b"\n")?;
     fs::rename(&half, path)

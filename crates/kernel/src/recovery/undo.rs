@@ -103,8 +103,9 @@ pub struct Undo {
 /// What identifies a process: its number, and when it started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProcessId {
-    pub(crate) pid: u32,
-    start_time: u64,
+    /// Its number, which another process may have by now.
+    pub pid: u32,
+    pub(crate) start_time: u64,
 }
 
 impl ProcessId {

@@ -4,10 +4,10 @@
 //! time. So a thread for each node waits for its processes to end, and passes their successors to
 //! the node's helper as soon as they listen.
 
-use super::{ENDED_EARLY, lock};
+use super::site::Processes;
+use super::{Acted, ENDED_EARLY, lock};
 use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
-use raftq_controller::job::Done;
-use raftq_core::rules::host_faults::{Activation, HostFault, Request};
+use raftq_core::rules::host_faults::{Activation, HostFault, Observed, Request};
 use raftq_harness::helper::{Helper, Holds};
 use raftq_kernel::recovery::undo::ProcessId;
 use std::collections::btree_map::{BTreeMap, Entry};
@@ -19,8 +19,8 @@ use std::time::Duration;
 /// How often the processes of a node are looked at.
 const LOOK: Duration = Duration::from_millis(20);
 
-/// Returns the processes that listen at a node's address.
-pub(super) type Finder = Box<dyn Fn() -> Vec<u32> + Send>;
+/// Returns the processes of a node, if it listens at its address.
+pub(super) type Finder = Box<dyn Fn() -> Option<Processes> + Send>;
 
 /// Each node that has had a fault of its host. Dropping this undoes the faults.
 #[derive(Default)]
@@ -53,40 +53,44 @@ impl Hosts {
     pub(super) fn inject(
         &self,
         (node, name): (usize, &str),
-        pids: &[u32],
+        found: &Processes,
         find: Finder,
         fault: &Activation,
-    ) -> Done {
+    ) -> Acted {
         let host = match lock(&self.0).entry(node) {
             Entry::Occupied(known) => Arc::clone(&known.get().host),
             Entry::Vacant(place) => {
-                Arc::clone(&place.insert(Followed::start(name, pids[0], find)?).host)
+                Arc::clone(&place.insert(Followed::start(name, found.listeners[0].pid, find)?).host)
             }
         };
         let mut host = lock(&host);
         host.follow();
-        host.adopt(pids)?;
-        let remark = host.ask(&Request::Inject(fault.clone()))?;
+        host.adopt(found)?;
+        let observed = host.ask(&Request::Inject(fault.clone()))?;
         if !matches!(fault.fault, HostFault::Command(_)) {
             let may_be_fatal = fault.fault.get().properties().may_be_fatal;
             host.active.insert(fault.rule.clone(), Active { may_be_fatal, ..Active::default() });
         }
-        Ok(remark)
+        Ok(observed)
     }
 
     /// Ends the fault of a rule. The remark also says what has become of it at restarts.
-    pub(super) fn end(&self, node: usize, rule: &str) -> Done {
-        let Some(host) = self.of(node) else { return Ok(None) };
+    pub(super) fn end(&self, node: usize, rule: &str) -> Acted {
+        let Some(host) = self.of(node) else { return Ok(Observed::DONE) };
         let mut host = lock(&host);
         let active = host.active.remove(rule).unwrap_or_default();
-        let remark = host.ask(&Request::End(rule.into()))?;
+        let remark = match host.ask(&Request::End(rule.into()))? {
+            Observed::Done(remark) => remark,
+            missed @ Observed::Missed(_) => return Ok(missed),
+        };
         let restarts = match active.restarts {
-            _ if active.has_lapsed => return Ok(Some(ENDED_EARLY.into())),
-            0 => return Ok(remark),
+            _ if active.has_lapsed => return Ok(Observed::Missed(ENDED_EARLY.into())),
+            0 => return Ok(Observed::Done(remark)),
             1 => "the fault was applied again after a restart".to_owned(),
             n => format!("the fault was applied again after {n} restarts"),
         };
-        Ok(Some(remark.map_or_else(|| restarts.clone(), |it| format!("{it}; {restarts}"))))
+        let before = remark.map(|remark| remark + "; ").unwrap_or_default();
+        Ok(Observed::Done(Some(before + &restarts)))
     }
 
     /// Applies the faults of a node to its new processes now, if it has any.
@@ -141,12 +145,9 @@ impl NodeHost {
         if self.active.is_empty() || self.runs() {
             return;
         }
-        let pids = (self.find)();
-        if pids.is_empty() {
-            return;
-        }
+        let Some(found) = (self.find)() else { return };
         // A fault that ends the successor at once has not lapsed.
-        let failure = self.adopt(&pids).err().filter(|_| self.runs());
+        let failure = self.adopt(&found).err().filter(|_| self.runs());
         if let Some(why) = &failure {
             log::warn!("a restarted node did not get a fault: {why}");
         }
@@ -160,12 +161,13 @@ impl NodeHost {
         self.processes.iter().any(|process| process.pid().is_some())
     }
 
-    fn adopt(&mut self, pids: &[u32]) -> Done {
-        self.processes = pids.iter().filter_map(|pid| ProcessId::of(*pid)).collect();
-        self.ask(&Request::Adopt(pids.to_vec()))
+    fn adopt(&mut self, found: &Processes) -> Acted {
+        self.processes.clone_from(&found.listeners);
+        self.ask(&Request::Spare(found.spared.clone()))?;
+        self.ask(&Request::Adopt(found.listeners.iter().map(|process| process.pid).collect()))
     }
 
-    fn ask(&mut self, request: &Request) -> Done {
+    fn ask(&mut self, request: &Request) -> Acted {
         self.helper.ask(request).map_err(|e| e.to_string())
     }
 }

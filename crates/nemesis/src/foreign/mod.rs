@@ -4,7 +4,8 @@
 //! whatever way (`kernel/recovery/paused.rs`).
 //!
 //! ```text
-//! site.rs      finds the processes of a node
+//! site.rs      finds the processes of a node, without its supervisor (supervisors.rs)
+//! signals.rs   pauses and ends them
 //! hosts.rs     faults of hosts, through restarts
 //! runtimes.rs  stops and starts containers and services (units.rs), and no other nodes
 //! logs.rs      copies the logs of the nodes from their runtimes
@@ -15,28 +16,30 @@ mod hosts;
 pub mod logs;
 mod loss;
 mod runtimes;
+mod signals;
 mod site;
+mod supervisors;
 mod units;
 
 use super::permission::{Claim, Permission};
 use hosts::Hosts;
 use raftq_attach::attached::Attached;
 use raftq_common::clock;
-use raftq_common::time::Nanos;
 use raftq_controller::job::Done;
 use raftq_core::packet::NodeId;
-use raftq_core::rules::host_faults::{Activation, HostFault};
+use raftq_core::rules::host_faults::{Activation, HostFault, Observed};
 use raftq_core::rules::table::Node;
 use raftq_harness::cluster::NodeAction;
 use raftq_kernel::net::netns::NetNs;
 use raftq_kernel::net::topology;
-use raftq_kernel::poll;
-use raftq_kernel::recovery::paused::{Paused, Pidfd, Signal};
+use raftq_kernel::recovery::paused::{Paused, Signal};
+use raftq_kernel::recovery::undo::ProcessId;
 use raftq_kernel::systemd::Unit;
 pub(super) use runtimes::is_started_by_client;
 use runtimes::{Cause, Handle, Stopped, running, until_back};
 use serde::{Deserialize, Serialize};
-use site::Site;
+use signals::{Signals, resume, stays_paused};
+use site::{Processes, Site};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -45,20 +48,17 @@ use std::time::Duration;
 /// The error of an action for which there is no permission.
 pub const NOT_ALLOWED: &str = "raftq did not start it, and --allow-process-faults is not given";
 
-/// The remark on the end of a fault that was over already.
-const ENDED_EARLY: &str = "the fault had ended early, when the node was restarted";
-
-/// Time limit for processes to end after SIGTERM, and again after SIGKILL.
-const END_MAX: Nanos = Nanos::from_secs(5);
-
-/// Time limit for a process to stop after SIGSTOP.
-const STILL_MAX: Nanos = Nanos::from_secs(5);
+/// Why a fault has missed that was over before its end.
+const ENDED_EARLY: &str = "the fault had ended early, when the node was ended or restarted";
 
 /// Time limit for raftq to notice that a container has started.
 const FOLLOWED_WITHIN: Duration = Duration::from_secs(1);
 
 /// How often its state is read meanwhile.
-const STEP: Nanos = Nanos::from_millis(1);
+const STEP: Duration = Duration::from_millis(10);
+
+/// What was observed of an action, or why it has failed.
+pub type Acted = Result<Observed, String>;
 
 /// What the host of a node is asked for.
 #[derive(Debug, Serialize, Deserialize)]
@@ -70,7 +70,7 @@ pub enum NodeRequest {
 }
 
 /// Sends a request to the agent of a node.
-type Agents = Box<dyn Fn(usize, NodeRequest) -> Done + Send + Sync>;
+type Agents = Box<dyn Fn(usize, NodeRequest) -> Acted + Send + Sync>;
 
 /// Where the nodes are, and which of them are paused.
 type Attachment = (Arc<Site>, Arc<Paused>);
@@ -84,10 +84,10 @@ pub struct Foreign {
     given_up: AtomicBool,
     /// Dropped before `stopped`, so that no node starts with a fault.
     hosts: Hosts,
-    /// The processes of each paused node.
-    paused: Mutex<BTreeMap<usize, Vec<u32>>>,
-    /// The remark on the end of a fault, for each node that is not back from it yet.
-    returning: Mutex<BTreeMap<usize, Option<String>>>,
+    /// The processes that hold the socket of each paused node.
+    paused: Mutex<BTreeMap<usize, Vec<ProcessId>>>,
+    /// What was observed of a fault, for each node that is not back from it yet.
+    returning: Mutex<BTreeMap<usize, Observed>>,
     /// What each node that was examined would lose.
     losses: Mutex<BTreeMap<usize, Option<String>>>,
     stopped: Stopped,
@@ -95,7 +95,7 @@ pub struct Foreign {
 
 impl Foreign {
     /// Nodes on other hosts.
-    pub fn remote(agents: impl Fn(usize, NodeRequest) -> Done + Send + Sync + 'static) -> Self {
+    pub fn remote(agents: impl Fn(usize, NodeRequest) -> Acted + Send + Sync + 'static) -> Self {
         Self { agents: Some(Box::new(agents)), ..Self::default() }
     }
 
@@ -107,7 +107,7 @@ impl Foreign {
         node: usize,
         action: &NodeAction,
         keeps_down: bool,
-    ) -> Done {
+    ) -> Acted {
         let attempt = || match &self.agents {
             Some(ask) => ask(node, NodeRequest::Act(permission.claim(), action.clone())),
             None => self.act_here(permission.claim(), node, action, keeps_down),
@@ -117,10 +117,10 @@ impl Foreign {
     }
 
     /// Carries out the request of a controller. A container may start only after this returns.
-    pub fn serve(&self, node: usize, request: &NodeRequest) -> Done {
+    pub fn serve(&self, node: usize, request: &NodeRequest) -> Acted {
         match request {
             NodeRequest::Act(claim, action) => self.act_here(*claim, node, action, false),
-            NodeRequest::Loss => Ok(loss::here(&self.site()?.0, node)),
+            NodeRequest::Loss => Ok(Observed::Done(loss::here(&self.site()?.0, node))),
         }
     }
 
@@ -134,8 +134,10 @@ impl Foreign {
             Ok(loss::here(&Site { nodes: nodes.to_vec(), plan, homes: BTreeMap::new() }, node))
         };
         let seen = match &self.agents {
-            Some(ask) => ask(node, NodeRequest::Loss),
-            None => self.serve(node, &NodeRequest::Loss).or_else(before_attaching),
+            Some(ask) => ask(node, NodeRequest::Loss).map(Observed::remark),
+            None => {
+                self.serve(node, &NodeRequest::Loss).map(Observed::remark).or_else(before_attaching)
+            }
         };
         let loss = seen.clone().ok().flatten().or_else(|| loss::by_manifest(&nodes[node]));
         if seen.is_ok() || loss.is_some() {
@@ -191,7 +193,7 @@ impl Foreign {
         lock(&self.site).clone().ok_or_else(|| "raftq is not attached".into())
     }
 
-    fn act_here(&self, claim: Claim, node: usize, action: &NodeAction, keeps_down: bool) -> Done {
+    fn act_here(&self, claim: Claim, node: usize, action: &NodeAction, keeps_down: bool) -> Acted {
         let (site, paused) = self.site()?;
         let can_start = site.nodes[node].has_runtime();
         match action {
@@ -203,16 +205,20 @@ impl Foreign {
                 {
                     return Err(format!("{loss}, and --disposable is not given"));
                 }
-                self.end_node(&site, node, matches!(action, NodeAction::Kill), keeps_down)
+                let is_kill = matches!(action, NodeAction::Kill);
+                let remark = self.end_node(&site, &paused, node, is_kill, keeps_down)?;
+                // The next process of a paused node is not paused.
+                lock(&self.paused).remove(&node);
+                resume(&paused, node).map(|_| Observed::Done(remark))
             }
-            NodeAction::Start(_) if can_start => self.start(&site, node).map(|()| None),
+            NodeAction::Start(_) if can_start => self.start(&site, node).map(|()| Observed::DONE),
             NodeAction::Start(_) | NodeAction::Wipe | NodeAction::Sync => {
                 Err("raftq did not start it".into())
             }
             NodeAction::Pause => {
                 match self.watchdog(&site.nodes[node]).filter(|_| !claim.is_disposable()) {
                     Some(why) => Err(format!("{why}, and --disposable is not given")),
-                    None => self.pause(&site, &paused, node),
+                    None => self.pause(&site, &paused, node).map(Observed::Done),
                 }
             }
             NodeAction::Resume => self.resume(&paused, node),
@@ -221,8 +227,19 @@ impl Foreign {
         }
     }
 
-    fn end_node(&self, site: &Site, node: usize, is_kill: bool, keeps_down: bool) -> Done {
+    fn end_node(
+        &self,
+        site: &Site,
+        paused: &Paused,
+        node: usize,
+        is_kill: bool,
+        keeps_down: bool,
+    ) -> Done {
         let (handle, verb) = (handle(site, node)?, if is_kill { "kill" } else { "stop" });
+        if !is_kill && keeps_down && handle.is_some() {
+            // A paused process would not handle the signal of its runtime.
+            resume(paused, node)?;
+        }
         match &handle {
             Some(handle @ Handle::Container(client, id)) if keeps_down => {
                 self.stopped.expect(node, handle, Cause::Runtime, verb)?;
@@ -234,28 +251,22 @@ impl Foreign {
                 units::reset(unit)?;
                 self.stopped.expect(node, handle, Cause::Runtime, verb)?;
                 // systemd may be about to start it again after another fault.
-                return self.end_unit(unit, &site.processes(node).unwrap_or_default(), is_kill);
+                let processes = site.processes(node).unwrap_or_default();
+                return end_unit(unit, self.signals(paused, node, &processes), is_kill);
             }
             _ => {}
         }
         handle.iter().try_for_each(|it| self.stopped.expect(node, it, Cause::Signal, verb))?;
-        let processes = site.processes(node)?;
-        send(&processes, if is_kill { Signal::KILL } else { Signal::TERM })?;
-        let remark = self.await_end(&processes, is_kill)?;
+        let mut signals = self.signals(paused, node, &site.processes(node)?);
+        signals.send(if is_kill { Signal::KILL } else { Signal::TERM })?;
+        let remark = signals.await_end(is_kill)?;
         let Some(Handle::Unit(unit)) = handle else { return Ok(remark) };
         let hint = format!("unless systemd restarts it, run `sudo systemctl start {unit}`");
         Ok(Some(remark.map_or_else(|| hint.clone(), |it| format!("{it}; {hint}"))))
     }
 
-    fn end_unit(&self, unit: &str, processes: &[Pidfd], is_kill: bool) -> Done {
-        let remark = if is_kill {
-            send(processes, Signal::KILL).map(|()| None)?
-        } else {
-            units::ask_to_stop(unit).and_then(|()| self.await_end(processes, false))?
-        };
-        units::stop(unit)?;
-        let how = if is_kill { "SIGKILL and " } else { "" };
-        Ok(remark.or_else(|| Some(format!("by {how}systemctl stop {unit}"))))
+    fn signals<'a>(&'a self, paused: &'a Paused, node: usize, of: &Processes) -> Signals<'a> {
+        Signals { node, family: of.family(), paused, given_up: &self.given_up }
     }
 
     /// Starts a container or a service, and applies the faults of its host to its new processes.
@@ -266,14 +277,13 @@ impl Foreign {
             None => is_found(),
         })?;
         // The next fault needs its namespace, which the main thread is about to find.
-        let step = 10 * Duration::from(STEP);
-        let _ = clock::wait_for("", FOLLOWED_WITHIN, step, || is_found().then_some(()));
+        let _ = clock::wait_for("", FOLLOWED_WITHIN, STEP, || is_found().then_some(()));
         self.hosts.follow(node);
         if self.hosts.may_end(node) { self.expect_exit(site, node) } else { Ok(()) }
     }
 
-    fn inject(&self, site: &Site, node: usize, fault: &Activation) -> Done {
-        let pids: Vec<u32> = site.processes(node)?.iter().map(Pidfd::pid).collect();
+    fn inject(&self, site: &Site, node: usize, fault: &Activation) -> Acted {
+        let processes = site.processes(node)?;
         let is_command = matches!(fault.fault, HostFault::Command(_));
         if !is_command && fault.fault.get().properties().may_be_fatal {
             self.expect_exit(site, node)?;
@@ -281,9 +291,9 @@ impl Foreign {
         let latest = Arc::clone(&self.site);
         let find = move || {
             let site = lock(&latest).clone();
-            site.map(|(site, _)| site.pids(node)).unwrap_or_default()
+            site.and_then(|(site, _)| site.processes(node).ok())
         };
-        self.hosts.inject((node, &site.nodes[node].name), &pids, Box::new(find), fault)
+        self.hosts.inject((node, &site.nodes[node].name), &processes, Box::new(find), fault)
     }
 
     /// A runtime may give up on a node that a fault of its host ends again and again.
@@ -293,55 +303,30 @@ impl Foreign {
     }
 
     /// Ends a fault of a host, and starts the node if that fault has ended it.
-    fn heal(&self, site: &Site, node: usize, rule: &str) -> Done {
+    fn heal(&self, site: &Site, node: usize, rule: &str) -> Acted {
         let earlier = lock(&self.returning).remove(&node);
         let is_returning = earlier.is_some();
-        let remark = self.hosts.end(node, rule)?.or(earlier.flatten());
+        let observed = match self.hosts.end(node, rule)? {
+            Observed::Done(None) => earlier.unwrap_or(Observed::DONE),
+            observed => observed,
+        };
         let is_due = self.stopped.cause(node) == Some(Cause::Host) && !self.hosts.may_end(node);
         if (is_due || is_returning)
             && let Err(why) = self.start(site, node)
         {
-            lock(&self.returning).insert(node, remark);
+            lock(&self.returning).insert(node, observed);
             return Err(why);
         }
-        Ok(remark)
+        Ok(observed)
     }
 
-    /// Resumes a node. The remark says so if it has other processes by now.
-    fn resume(&self, paused: &Paused, node: usize) -> Done {
-        let (done, before) = (resume(paused, node), lock(&self.paused).remove(&node));
-        let is_gone = before.is_some_and(|it| it.iter().all(|pid| Pidfd::open(*pid).is_err()));
-        let was_restarted = is_gone && !self.pids(node).is_empty();
-        done.map(|remark| was_restarted.then(|| ENDED_EARLY.into()).or(remark))
-    }
-
-    /// Waits until all are gone after a signal. Sends SIGKILL if another signal does not end them.
-    fn await_end(&self, processes: &[Pidfd], is_killed: bool) -> Done {
-        match self.first_alive(processes) {
-            None => Ok(None),
-            Some(one) if is_killed => {
-                Err(format!("process {} still exists after SIGKILL", one.pid()))
-            }
-            Some(_) => {
-                send(processes, Signal::KILL)?;
-                self.await_end(processes, true)?;
-                Ok(Some("by SIGKILL, since it did not exit after SIGTERM".into()))
-            }
-        }
-    }
-
-    /// Waits until all have ended. Returns one that is still alive after the time limit.
-    fn first_alive<'p>(&self, processes: &'p [Pidfd]) -> Option<&'p Pidfd> {
-        let limit = clock::now_ns() + END_MAX;
-        processes.iter().find(|one| {
-            // Short steps, so that giving up is noticed.
-            while !one.ends_within(Nanos::from_millis(20)) {
-                if clock::now_ns() > limit || self.given_up.load(Ordering::Relaxed) {
-                    return !one.ends_within(Nanos::ZERO);
-                }
-            }
-            false
-        })
+    /// Resumes a node. Returns whether its pause has lasted.
+    fn resume(&self, paused: &Paused, node: usize) -> Acted {
+        let listeners = lock(&self.paused).remove(&node);
+        let is_gone = listeners.is_some_and(|all| all.iter().all(|one| one.pid().is_none()));
+        let missed = is_gone.then(|| ENDED_EARLY.into()).or_else(|| paused.interruption(node));
+        let remark = resume(paused, node)?;
+        Ok(missed.map_or(Observed::Done(remark), Observed::Missed))
     }
 
     fn pause(&self, site: &Site, paused: &Paused, node: usize) -> Done {
@@ -349,19 +334,11 @@ impl Foreign {
             return Ok(Some("it was already paused".into()));
         }
         let processes = site.processes(node)?;
-        if let Some(one) = processes.iter().find(|one| one.is_stopped()) {
-            return Err(format!("process {} had been stopped by another program", one.pid()));
+        if let Some(one) = processes.listeners.iter().find(|one| stays_paused(one.pid)) {
+            return Err(format!("process {} had been stopped by another program", one.pid));
         }
-        lock(&self.paused).insert(node, processes.iter().map(Pidfd::pid).collect());
-        paused.stop(node, processes).map_err(|e| format!("it cannot be stopped ({e})"))?;
-        let limit = clock::now_ns() + STILL_MAX;
-        while !paused.stand_still(node) {
-            if clock::now_ns() > limit || self.given_up.load(Ordering::Relaxed) {
-                resume(paused, node)?;
-                return Err("it did not stop, and continues".into());
-            }
-            poll::pause(STEP);
-        }
+        self.signals(paused, node, &processes).pause()?;
+        lock(&self.paused).insert(node, processes.listeners);
         Ok(None)
     }
 }
@@ -372,23 +349,17 @@ fn handle(site: &Site, node: usize) -> Result<Option<Handle>, String> {
     Ok(unit.or_else(|| Handle::of_container(&site.nodes[node])))
 }
 
-fn send(processes: &[Pidfd], signal: Signal) -> Result<(), String> {
-    processes.iter().try_for_each(|one| {
-        one.send(signal).map_err(|e| format!("cannot send signals to process {} ({e})", one.pid()))
-    })
-}
-
-fn resume(paused: &Paused, node: usize) -> Done {
-    match paused.resume(node) {
-        Ok(0) => Ok(Some("it was not paused".into())),
-        Ok(_) => Ok(None),
-        Err(e) => Err(format!("it could not be resumed ({e})")),
-    }
-}
-
-/// Whether this remark on the end of a fault says that it was over already.
-pub(super) fn has_ended_early(remark: &str) -> bool {
-    remark == ENDED_EARLY
+fn end_unit(unit: &str, mut signals: Signals<'_>, is_kill: bool) -> Done {
+    let remark = if is_kill {
+        signals.send(Signal::KILL).map(|()| None)?
+    } else {
+        // Children cannot be found once their parent has ended.
+        signals.family.search();
+        units::ask_to_stop(unit).and_then(|()| signals.await_end(false))?
+    };
+    units::stop(unit)?;
+    let how = if is_kill { "SIGKILL and " } else { "" };
+    Ok(remark.or_else(|| Some(format!("by {how}systemctl stop {unit}"))))
 }
 
 /// Ignores lock poisoning: faults have to be undone also after a panic.

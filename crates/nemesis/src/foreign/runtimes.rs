@@ -4,10 +4,10 @@
 //! start it. The kubelet cannot be asked for that: the process of a pod gets a signal, and the node
 //! stays silent until the fault ends.
 
-use super::{lock, units};
+use super::{Acted, lock, units};
 use raftq_common::clock::{Deadline, wait_for};
 use raftq_common::time::Nanos;
-use raftq_controller::job::Done;
+use raftq_core::rules::host_faults::Observed;
 use raftq_core::rules::table::Node;
 use raftq_discover::kubernetes;
 use raftq_kernel::net::container::{self, Container, Runtime};
@@ -165,21 +165,21 @@ impl Drop for Stopped {
 /// Repeats an attempt to undo a fault until the node is back, or raftq `gives_up`.
 pub(super) fn until_back(
     node: Option<&Node>,
-    attempt: impl Fn() -> Done,
+    attempt: impl Fn() -> Acted,
     gives_up: impl Fn() -> bool,
-) -> Done {
+) -> Acted {
     let is_pod = node.and_then(Node::container).is_some_and(|name| name.contains('/'));
     let within = if is_pod { BACK_OFF_MAX + BACK_WITHIN } else { BACK_WITHIN };
     let (deadline, mut remark, mut is_repeated) = (Deadline::after(within), None, false);
     loop {
         match attempt() {
             Err(why) if why.contains(NOT_BACK) && !deadline.passed() && !gives_up() => {}
-            Ok(own) => {
+            Ok(Observed::Done(own)) => {
                 let waited = within.saturating_sub(deadline.left());
                 let late = is_repeated.then(|| format!("{:.1} s late", waited.as_secs_f64()));
-                return Ok(own.or(remark).or(late));
+                return Ok(Observed::Done(own.or(remark).or(late)));
             }
-            failed => return failed,
+            other => return other,
         }
         is_repeated = true;
         if remark.is_none() && node.and_then(Node::container).is_some_and(kubernetes::end_back_off)

@@ -1,8 +1,8 @@
 //! `clock`: the node reads a wrong time.
 
 use super::{
-    Context, Fault, HostFault, Impact, Needs, NodeHost, Properties, Remark, is_period, period,
-    refuse,
+    Context, Fault, HostFault, Impact, Needs, NodeHost, Observed, Properties, Remark, is_period,
+    period, refuse,
 };
 use crate::rules::actions::{Grammar, ValueForm, WithoutValue, Written, is_short};
 use crate::rules::model::format::percent;
@@ -141,7 +141,7 @@ impl Fault for Skew {
         host.skew_clocks(context.rule, *self).map(|()| None)
     }
 
-    fn heal(&self, host: &mut dyn NodeHost, context: Context<'_>) -> Result<Remark> {
+    fn heal(&self, host: &mut dyn NodeHost, context: Context<'_>) -> Result<Observed> {
         host.heal_clocks(context.rule)
     }
 }

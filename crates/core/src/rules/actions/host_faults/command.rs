@@ -1,7 +1,8 @@
 //! `command`: a program of the user as a fault.
 
 use super::{
-    Context, Fault, HostFault, Impact, Needs, NodeHost, Properties, Remark, is_period, period,
+    Context, Fault, HostFault, Impact, Needs, NodeHost, Observed, Properties, Remark, is_period,
+    period,
 };
 use crate::rules::actions::{Grammar, WithoutValue, Written, is_short};
 use crate::rules::values::schema_forms::forms;
@@ -70,7 +71,7 @@ impl Fault for Script {
         host.run(context.rule, self)
     }
 
-    fn heal(&self, host: &mut dyn NodeHost, context: Context<'_>) -> Result<Remark> {
-        host.undo(context.rule)
+    fn heal(&self, host: &mut dyn NodeHost, context: Context<'_>) -> Result<Observed> {
+        host.undo(context.rule).map(Observed::Done)
     }
 }

@@ -1,8 +1,8 @@
 //! `cpu`: the node gets a share of a CPU, or is frozen periodically.
 
 use super::{
-    Context, Fault, HostFault, Impact, Limit, Needs, NodeHost, Properties, Remark, is_period,
-    period, refuse,
+    Context, Fault, HostFault, Impact, Limit, Needs, NodeHost, Observed, Properties, Remark,
+    is_period, period, refuse,
 };
 use crate::rules::actions::{Grammar, ValueForm, WithoutValue, Written, is_short};
 use crate::rules::model::format::percent;
@@ -99,7 +99,7 @@ impl Fault for Cpu {
         host.limit(context.rule, limit).map(|()| None)
     }
 
-    fn heal(&self, host: &mut dyn NodeHost, context: Context<'_>) -> Result<Remark> {
+    fn heal(&self, host: &mut dyn NodeHost, context: Context<'_>) -> Result<Observed> {
         host.lift(context.rule)
     }
 }

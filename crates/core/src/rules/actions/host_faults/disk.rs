@@ -1,7 +1,7 @@
 //! `disk`: the node's disk is full, hangs, is slow or fails, or its files are damaged.
 
 use super::{
-    Context, Fault, HostFault, Impact, Limit, Needs, NodeHost, Properties, Remark, refuse,
+    Context, Fault, HostFault, Impact, Limit, Needs, NodeHost, Observed, Properties, Remark, refuse,
 };
 use crate::rules::actions::{Grammar, ValueForm, WithoutValue, Written, is_short};
 use crate::rules::values::Size;
@@ -352,7 +352,12 @@ impl HostFault {
 impl Fault for DiskFault {
     fn properties(&self) -> Properties {
         let Self::Io(IoFault { effect, .. }) = self else {
-            return Properties { needs: Needs::Disk, may_be_fatal: true, impact: Impact::Doubtful };
+            // Only the layer sees whether an operation has failed.
+            return Properties {
+                needs: Needs::Layer,
+                may_be_fatal: true,
+                impact: Impact::Doubtful,
+            };
         };
         let impact = match *effect {
             Effect::Hang | Effect::HangAfter(_) | Effect::Hold { .. } | Effect::HoldEach { .. } => {
@@ -381,11 +386,11 @@ impl Fault for DiskFault {
         Ok(None)
     }
 
-    fn heal(&self, host: &mut dyn NodeHost, context: Context<'_>) -> Result<Remark> {
-        if *self == Self::Full {
-            return host.lift(context.rule);
+    fn heal(&self, host: &mut dyn NodeHost, context: Context<'_>) -> Result<Observed> {
+        match self {
+            Self::Full => host.lift(context.rule),
+            Self::Io(_) => host.heal_io(context.rule),
         }
-        context.acted(host.heal_io(context.rule)?, "no operation of the disk matched")
     }
 }
 
@@ -406,7 +411,7 @@ impl Fault for Damage {
         context.acted(host.damage(self, context.seed)?, "no file with data matches")
     }
 
-    fn heal(&self, _: &mut dyn NodeHost, _: Context<'_>) -> Result<Remark> {
-        Ok(None)
+    fn heal(&self, _: &mut dyn NodeHost, _: Context<'_>) -> Result<Observed> {
+        Ok(Observed::DONE)
     }
 }

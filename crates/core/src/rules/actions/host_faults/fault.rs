@@ -3,9 +3,35 @@
 use super::NodeHost;
 use crate::time::Nanos;
 use raftq_common::{Error, Result};
+use serde::{Deserialize, Serialize};
 
 /// What was done, if there is more to say than that it was done.
 pub type Remark = Option<String>;
+
+/// What was observed of an action on a node that has not failed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Observed {
+    /// Why the fault that has now ended had no effect, or did not last. Its rule has to be
+    /// optional for that.
+    Missed(String),
+    /// It had its effect.
+    #[serde(untagged)]
+    Done(Remark),
+}
+
+impl Observed {
+    /// It had its effect, and there is no more to say.
+    pub const DONE: Self = Self::Done(None);
+
+    /// Its text, for people.
+    #[must_use]
+    pub fn remark(self) -> Remark {
+        match self {
+            Self::Missed(why) => Some(why),
+            Self::Done(remark) => remark,
+        }
+    }
+}
 
 /// A fault of a host.
 ///
@@ -14,19 +40,22 @@ pub type Remark = Option<String>;
 /// ```
 /// use raftq_common::Result;
 /// use raftq_core::rules::host_faults::{Context, Fault, Impact, Needs, Properties, Remark};
-/// use raftq_core::rules::host_faults::{Limit, NodeHost};
+/// use raftq_core::rules::host_faults::{Limit, NodeHost, Observed};
 /// # use raftq_common::host_fault::{Damage, IoFault, Script, Skew};
 /// # struct Recorder(Option<Limit>);
 /// # impl NodeHost for Recorder {
 /// #     fn limit(&mut self, _: &str, limit: Limit) -> Result<()> { self.0 = Some(limit); Ok(()) }
-/// #     fn lift(&mut self, _: &str) -> Result<Remark> { self.0 = None; Ok(None) }
+/// #     fn lift(&mut self, _: &str) -> Result<Observed> {
+/// #         self.0 = None;
+/// #         Ok(Observed::DONE)
+/// #     }
 /// #     fn lose_power(&mut self, _: Option<u64>) -> Result<Remark> { unreachable!() }
 /// #     fn why_no_layer(&mut self) -> Result<Option<&'static str>> { unreachable!() }
 /// #     fn damage(&mut self, _: &Damage, _: u64) -> Result<Remark> { unreachable!() }
 /// #     fn disturb_io(&mut self, _: &str, _: &IoFault, _: u64) -> Result<()> { unreachable!() }
-/// #     fn heal_io(&mut self, _: &str) -> Result<Remark> { unreachable!() }
+/// #     fn heal_io(&mut self, _: &str) -> Result<Observed> { unreachable!() }
 /// #     fn skew_clocks(&mut self, _: &str, _: Skew) -> Result<()> { unreachable!() }
-/// #     fn heal_clocks(&mut self, _: &str) -> Result<Remark> { unreachable!() }
+/// #     fn heal_clocks(&mut self, _: &str) -> Result<Observed> { unreachable!() }
 /// #     fn run(&mut self, _: &str, _: &Script) -> Result<Remark> { unreachable!() }
 /// #     fn undo(&mut self, _: &str) -> Result<Remark> { unreachable!() }
 /// # }
@@ -46,7 +75,7 @@ pub type Remark = Option<String>;
 ///         host.limit(context.rule, Limit::Memory(64 << 20)).map(|()| None)
 ///     }
 ///
-///     fn heal(&self, host: &mut dyn NodeHost, context: Context<'_>) -> Result<Remark> {
+///     fn heal(&self, host: &mut dyn NodeHost, context: Context<'_>) -> Result<Observed> {
 ///         host.lift(context.rule)
 ///     }
 /// }
@@ -82,8 +111,8 @@ pub trait Fault {
     /// Begins it. An error makes the run undecided.
     fn inject(&self, host: &mut dyn NodeHost, context: Context<'_>) -> Result<Remark>;
 
-    /// Ends it, also after an injection that failed. Fails if it has not reached the node.
-    fn heal(&self, host: &mut dyn NodeHost, context: Context<'_>) -> Result<Remark>;
+    /// Ends it, also after an injection that failed. Returns whether it has reached the node.
+    fn heal(&self, host: &mut dyn NodeHost, context: Context<'_>) -> Result<Observed>;
 }
 
 /// What raftq has to know about a fault. A new fault has to decide on each of these.

@@ -1,6 +1,8 @@
 //! `files`: the node may have only so many files open.
 
-use super::{Context, Fault, HostFault, Impact, Limit, Needs, NodeHost, Properties, Remark};
+use super::{
+    Context, Fault, HostFault, Impact, Limit, Needs, NodeHost, Observed, Properties, Remark,
+};
 use crate::rules::actions::{Grammar, ValueForm, WithoutValue, Written};
 use raftq_common::Result;
 use schemars::SchemaGenerator;
@@ -36,7 +38,7 @@ impl Fault for Files {
         host.limit(context.rule, Limit::Files(self.0)).map(|()| None)
     }
 
-    fn heal(&self, host: &mut dyn NodeHost, context: Context<'_>) -> Result<Remark> {
+    fn heal(&self, host: &mut dyn NodeHost, context: Context<'_>) -> Result<Observed> {
         host.lift(context.rule)
     }
 }

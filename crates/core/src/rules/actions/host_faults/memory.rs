@@ -1,7 +1,7 @@
 //! `memory`: the node may use only so many bytes.
 
 use super::{
-    Context, Fault, HostFault, Impact, Limit, Needs, NodeHost, Properties, Remark, refuse,
+    Context, Fault, HostFault, Impact, Limit, Needs, NodeHost, Observed, Properties, Remark, refuse,
 };
 use crate::rules::actions::{Grammar, ValueForm, WithoutValue, Written};
 use crate::rules::values::Size;
@@ -48,7 +48,7 @@ impl Fault for Memory {
         host.limit(context.rule, Limit::Memory(self.0)).map(|()| None)
     }
 
-    fn heal(&self, host: &mut dyn NodeHost, context: Context<'_>) -> Result<Remark> {
+    fn heal(&self, host: &mut dyn NodeHost, context: Context<'_>) -> Result<Observed> {
         host.lift(context.rule)
     }
 }

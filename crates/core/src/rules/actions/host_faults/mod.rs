@@ -42,7 +42,7 @@ use raftq_common::host_fault::{Damage, IoFault, Script, Skew};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-pub use fault::{Context, Fault, Impact, Needs, Properties, Remark};
+pub use fault::{Context, Fault, Impact, Needs, Observed, Properties, Remark};
 pub use request::{Activation, Notice, Request, Response};
 
 /// Defines [`HostFault`], [`HostAction`] and the list of grammars.
@@ -120,14 +120,14 @@ pub trait NodeHost {
     /// Disturbs operations of the disk until the rule ends.
     fn disturb_io(&mut self, rule: &str, fault: &IoFault, seed: u64) -> Result<()>;
 
-    /// Ends that. `None` if no operation was disturbed.
-    fn heal_io(&mut self, rule: &str) -> Result<Remark>;
+    /// Ends that. It has missed if no operation was disturbed.
+    fn heal_io(&mut self, rule: &str) -> Result<Observed>;
 
     /// Makes clocks wrong until the rule ends.
     fn skew_clocks(&mut self, rule: &str, skew: Skew) -> Result<()>;
 
     /// Ends that.
-    fn heal_clocks(&mut self, rule: &str) -> Result<Remark>;
+    fn heal_clocks(&mut self, rule: &str) -> Result<Observed>;
 
     /// Runs a command in the node's namespaces.
     fn run(&mut self, rule: &str, script: &Script) -> Result<Remark>;
@@ -139,7 +139,7 @@ pub trait NodeHost {
     fn limit(&mut self, rule: &str, limit: Limit) -> Result<()>;
 
     /// Ends that. Fails if another program has undone the limit.
-    fn lift(&mut self, rule: &str) -> Result<Remark>;
+    fn lift(&mut self, rule: &str) -> Result<Observed>;
 }
 
 /// A limit of a node's resources. Of several of one kind the lowest counts.

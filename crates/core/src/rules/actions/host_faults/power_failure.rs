@@ -1,6 +1,6 @@
 //! `power_failure`: a crash after which the node's disk has only what was synced.
 
-use super::{Context, Fault, HostFault, Impact, Needs, NodeHost, Properties, Remark};
+use super::{Context, Fault, HostFault, Impact, Needs, NodeHost, Observed, Properties, Remark};
 use crate::rules::actions::{Grammar, ValueForm, WithoutValue, Written};
 use crate::yaml::document::Node;
 use crate::yaml::reader::Reader;
@@ -55,7 +55,7 @@ impl Fault for PowerFailure {
         context.acted(None, &format!("{torn}{partly}: {why}"))
     }
 
-    fn heal(&self, _: &mut dyn NodeHost, _: Context<'_>) -> Result<Remark> {
-        Ok(None)
+    fn heal(&self, _: &mut dyn NodeHost, _: Context<'_>) -> Result<Observed> {
+        Ok(Observed::DONE)
     }
 }

@@ -1,6 +1,6 @@
 //! What raftq asks of a node's helper process (`raftq-host`), one JSON line each.
 
-use super::{Context, HostFault};
+use super::{Context, HostFault, Remark};
 use raftq_common::host_fault::DiskPlan;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
@@ -33,14 +33,16 @@ pub enum Request {
     Format(PathBuf, DiskPlan),
     /// Write these files to the disk, before the node starts.
     Write(Vec<(PathBuf, String)>),
-    /// These are the node's processes now. Active faults apply to them.
+    /// These are the node's processes now. Active faults apply to them and their descendants.
     Adopt(Vec<u32>),
+    /// These processes belong to other nodes, even if they are descendants of this one.
+    Spare(Vec<u32>),
     /// The node was sent SIGKILL, or has exited: nothing may wait for its disk any more. The remark
     /// is about the OOM killer.
     Release,
     /// Inject a fault.
     Inject(Activation),
-    /// End the fault of this rule. It fails if the fault has not reached the node, or did not last.
+    /// End the fault of this rule. The response says whether it has reached the node.
     /// For a rule that has ended, it fails if a wait was left uncorrected since then: the monotonic
     /// clock stays wrong.
     End(String),
@@ -55,5 +57,5 @@ pub enum Notice {
     Held(String),
 }
 
-/// A remark on what was done, or why it was not.
-pub type Response = Result<Option<String>, String>;
+/// What was done, or why it was not.
+pub type Response<T = Remark> = Result<T, String>;
