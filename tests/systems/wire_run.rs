@@ -139,7 +139,7 @@ fn a_healthy_run_reports_its_elections_and_its_record_holds_again() {
     let record = wire_lines(&ran.out);
     let seen = record.lines().filter(|line| line.contains("\"event\":\"seen\"")).count() as u64;
     assert_eq!(wire["coverage"]["messages"].as_u64(), Some(seen), "each message has its line");
-    assert!(record.starts_with(r#"{"raftq_wire":4,"#));
+    assert!(record.starts_with(r#"{"raftq_wire":5,"#));
     let totals = &ran.summary()["network"]["totals"];
     let [judged, all] = ["judged", "packets"].map(|it| totals[it].as_u64().expect("a number"));
     assert!(0 < judged && judged < all, "links are queued only shortly before the cut: {totals}");

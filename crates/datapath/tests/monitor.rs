@@ -259,7 +259,7 @@ fn a_violation_is_reported_at_once_with_its_evidence() {
     let [(alarm, evidence)] = ended.alarms.as_slice() else { panic!("{:?}", ended.alarms) };
     assert_eq!(alarm.invariant, Invariant::ElectionSafety);
     assert_eq!((alarm.at, evidence.len()), (Nanos::from_millis(20), 2));
-    assert_eq!(alarmed, Ok((alarm.invariant, alarm.said.clone())));
+    assert_eq!(alarmed, Ok((alarm.invariant, alarm.said.to_string())));
 }
 
 #[test]

@@ -213,7 +213,7 @@ impl Reading<'_> {
             Alarm {
                 ns: on_rules(alarm.at, lead),
                 invariant: alarm.invariant.word(),
-                said: alarm.said.clone(),
+                said: alarm.said.text(lead),
                 evidence: observer.evidence(alarm),
                 nodes,
             }

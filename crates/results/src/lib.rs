@@ -55,6 +55,8 @@ pub mod timeline;
 pub mod verdict_stored;
 pub mod verdicts;
 pub mod watcher_results;
+#[cfg(test)]
+mod wire_evidence_tests;
 mod wire_gaps;
 pub mod wire_outcome;
 

@@ -4,7 +4,8 @@ use super::run_record::Checked;
 use super::verdicts::CheckVerdict;
 pub use super::wire_gaps::CoverageOutcome;
 use raftq_common::check::CheckName;
-use raftq_core::observe::{Alarm, Invariant, InvariantState, Watched, member_text, on_rules_clock};
+use raftq_common::ledger::{Ledger, Outcome};
+use raftq_core::observe::{Alarm, Invariant, InvariantState, Watched, member_text};
 use raftq_core::rules::table::CLIENTS;
 use raftq_core::wire::Member;
 use raftq_core::wire::described::PROPOSAL;
@@ -108,6 +109,31 @@ pub struct InvariantOutcome {
     /// Why the invariant was not tested, or is undecided.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub why: Option<Cow<'static, str>>,
+    /// The outcomes of its tests. Missing in the results of earlier releases.
+    #[serde(default, skip_serializing_if = "Ledger::is_empty")]
+    pub counts: Ledger,
+}
+
+impl InvariantOutcome {
+    /// Its counts, or what the verdict of an earlier release shows of them.
+    #[must_use]
+    pub fn ledger(&self) -> Ledger {
+        let times = self.times.max(1);
+        match self.verdict {
+            verdict if verdict == self.counts.verdict() => self.counts,
+            CheckVerdict::Holds => Ledger { passed: times, ..Ledger::default() },
+            CheckVerdict::Violated => Ledger { violated: times, ..Ledger::default() },
+            CheckVerdict::Undecided => Outcome::Missing.into(),
+            CheckVerdict::NotMade => Ledger::default(),
+        }
+    }
+
+    /// Evidence that it needs is missing, so its violations are only suspects.
+    fn doubt(&mut self, why: String) {
+        self.counts = self.ledger().doubted();
+        self.counts.record(Outcome::Missing);
+        (self.verdict, self.why) = (self.counts.verdict(), Some(why.into()));
+    }
 }
 
 /// One violation.
@@ -121,6 +147,9 @@ pub struct AlarmOutcome {
     pub said: String,
     /// The messages that prove the violation, in order.
     pub evidence: Vec<String>,
+    /// The guarantees of the protocol without which those messages may prove nothing.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub rests_on: Vec<String>,
 }
 
 impl WireOutcome {
@@ -158,7 +187,8 @@ impl WireOutcome {
         let outcome = |(alarm, evidence): &(Alarm, Vec<String>)| AlarmOutcome {
             invariant: alarm.invariant,
             at_s: alarm.at.seconds_since(watched.rules_start),
-            said: on_rules_clock(&alarm.said, watched.rules_start),
+            said: alarm.said.text(watched.rules_start),
+            rests_on: alarm.rests_on.into(),
             evidence: evidence.clone(),
         };
         let is_unread = |node| watched.members.iter().all(|(_, read)| usize::from(read.0) != node);
@@ -171,7 +201,11 @@ impl WireOutcome {
             protocol: protocol.into(),
             groups: groups.collect(),
             elections: elections.collect(),
-            invariants: watched.invariants.iter().map(invariant).collect(),
+            invariants: watched
+                .invariants
+                .iter()
+                .map(|&(name, state)| invariant(name, state, watched.counts[name as usize]))
+                .collect(),
             alarms: alarms.into_iter().map(outcome).collect(),
             warnings: warnings.iter().map(outcome).collect(),
             coverage: CoverageOutcome::new(watched, nodes),
@@ -209,8 +243,7 @@ impl WireOutcome {
     pub fn distrust(&mut self, why: &str) {
         self.warnings.append(&mut self.alarms);
         for one in &mut self.invariants {
-            one.verdict = CheckVerdict::Undecided;
-            one.why = Some(format!("{DISAGREEMENT}: {why}").into());
+            one.doubt(format!("{DISAGREEMENT}: {why}"));
         }
     }
 
@@ -220,8 +253,7 @@ impl WireOutcome {
         self.warnings.extend(self.alarms.extract_if(.., needs_all));
         for one in self.invariants.iter_mut().filter(|it| it.invariant.needs_all_messages()) {
             if one.verdict == CheckVerdict::Violated {
-                one.verdict = CheckVerdict::Undecided;
-                one.why = Some("violated, unless a member is missing; see the warning".into());
+                one.doubt("violated, unless a member is missing; see the warning".into());
             }
         }
     }
@@ -244,22 +276,35 @@ impl WireOutcome {
         self.coverage.messages == 0 && self.coverage.why == Some("TLS")
     }
 
+    /// The outcomes of all tests.
+    fn tests(&self) -> Ledger {
+        let mut sum = Ledger::default();
+        self.invariants.iter().for_each(|one| sum += one.ledger());
+        sum
+    }
+
+    /// The evidence for the check `invariants`, which needs one test and all messages.
+    #[must_use]
+    pub fn ledger(&self) -> Ledger {
+        let mut ledger = self.tests().requiring(1);
+        ledger.record_many(Outcome::Missing, self.gap().is_some().into());
+        ledger
+    }
+
     /// Whether the invariants hold, and the reason if that is undecided.
     #[must_use]
     pub fn verdict(&self) -> (CheckVerdict, Option<String>) {
-        if self.is_violated() {
-            return (CheckVerdict::Violated, None);
-        }
-        if !self.coverage.doubts.is_empty() {
-            return (CheckVerdict::Undecided, self.gap());
-        }
-        let is_open = |one: &&InvariantOutcome| one.verdict == CheckVerdict::Undecided;
-        if let Some(open) = self.invariants.iter().find(is_open) {
-            let why = open.why.as_deref().unwrap_or("evidence is missing");
-            return (CheckVerdict::Undecided, Some(format!("{}: {why}", open.meaning)));
-        }
-        let why = if self.says_something() { self.gap() } else { Some(self.why_nothing()) };
-        (if why.is_some() { CheckVerdict::Undecided } else { CheckVerdict::Holds }, why)
+        let verdict = self.ledger().verdict();
+        let why = match self.invariants.iter().find(|one| one.verdict == CheckVerdict::Undecided) {
+            _ if verdict != CheckVerdict::Undecided => None,
+            _ if !self.coverage.doubts.is_empty() => self.gap(),
+            Some(InvariantOutcome { meaning, why, .. }) => {
+                Some(format!("{meaning}: {}", why.as_deref().unwrap_or("evidence is missing")))
+            }
+            None if self.says_something() => self.gap(),
+            None => Some(self.why_nothing()),
+        };
+        (verdict, why)
     }
 
     /// The first reason why a message may not have been judged.
@@ -279,7 +324,7 @@ impl WireOutcome {
                 format!("{}; and {} more in the result of the run", first.said, more.len())
             }
             ([], Some(why)) => format!("{why} ({read})"),
-            ([], None) => read,
+            ([], None) => format!("{read}; of their tests {}", self.tests()),
         };
         if self.is_violated() && self.protocol == PROPOSAL {
             detail += RESTS_ON_PROPOSAL;
@@ -346,6 +391,7 @@ impl WireOutcome {
             for message in &alarm.evidence {
                 let _ = writeln!(text, "    {message}");
             }
+            text += &list("  rests on:", alarm.rests_on.iter().cloned());
         }
         let all = |verdict| self.invariants.iter().filter(move |one| one.verdict == verdict);
         text += &list("held:", all(CheckVerdict::Holds).map(|one| one.meaning.to_string()));
@@ -364,7 +410,13 @@ impl WireOutcome {
             let names: Vec<_> = alike.iter().map(|one| one.invariant.word()).collect();
             format!("{} ({})", names.join(", "), alike[0].why.as_deref().unwrap_or_default())
         });
-        text + &list("not tested:", others.into_iter().map(untested).chain(names))
+        text += &list("not tested:", others.into_iter().map(untested).chain(names));
+        let partial =
+            self.invariants.iter().filter(|one| one.counts.unjudged() + one.counts.excused > 0);
+        text + &list(
+            "in part:",
+            partial.map(|one| format!("{} ({})", one.invariant.word(), one.counts)),
+        )
     }
 }
 
@@ -409,15 +461,13 @@ fn of_group(group: &str) -> String {
     if group.is_empty() { String::new() } else { format!(" of {group}") }
 }
 
-fn invariant((invariant, state): &(Invariant, InvariantState)) -> InvariantOutcome {
-    let (verdict, times, why) = match *state {
-        InvariantState::Holds(times) => (CheckVerdict::Holds, times, None),
-        InvariantState::Violated(times) => (CheckVerdict::Violated, times, None),
-        InvariantState::NotMade(why) => (CheckVerdict::NotMade, 0, Some(why.into())),
-        InvariantState::Open(why) => (CheckVerdict::Undecided, 0, Some(why.into())),
+fn invariant(invariant: Invariant, state: InvariantState, counts: Ledger) -> InvariantOutcome {
+    let (times, why) = match state {
+        InvariantState::Holds(times) | InvariantState::Violated(times) => (times, None),
+        InvariantState::NotMade(why) | InvariantState::Open(why) => (0, Some(why.into())),
     };
     let meaning = invariant.meaning().into();
-    InvariantOutcome { invariant: *invariant, meaning, verdict, times, why }
+    InvariantOutcome { invariant, meaning, verdict: counts.verdict(), times, why, counts }
 }
 
 /// Whether a reported leader fits those on the wire. These are only the first of each term, so a

@@ -3,6 +3,7 @@
 //! ```text
 //! engine       scripts for the engine, and its naive twin
 //! captures     recorded traffic of real clusters
+//! raft         a simulated Raft cluster, as an observer sees it
 //! allocator    counts allocations
 //! ```
 
@@ -17,3 +18,4 @@
 pub mod allocator;
 pub mod captures;
 pub mod engine;
+pub mod raft;

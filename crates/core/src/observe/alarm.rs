@@ -1,12 +1,14 @@
 //! Alarms: violations of Raft's invariants, and a bounded list that has each violation once.
 
-use super::Seen;
-use super::alarm_text::Names;
+use super::account::Account;
+use super::alarm_text::{Names, Sentence};
 use super::incarnations::Incarnations;
 use super::losses::Losses;
+use super::{Seen, premises};
 use crate::time::Nanos;
 pub use crate::wire::Invariant;
-use crate::wire::{Group, Invariants, Quirks};
+use crate::wire::{Group, Guarantees, Quirks};
+use raftq_common::ledger::Outcome;
 use rustc_hash::FxHashSet;
 
 /// The most alarms that are kept for each invariant. More are only counted.
@@ -23,19 +25,21 @@ pub struct Alarm {
     pub group: Group,
     /// The few messages that prove the violation, in the order in which they were seen.
     pub evidence: Vec<Seen>,
-    /// The violation in one sentence. [`super::on_rules_clock`] prepares it for output.
-    pub said: String,
+    /// The violation in one sentence.
+    pub said: Sentence,
+    /// The guarantees of the protocol without which the evidence may prove nothing.
+    pub rests_on: Guarantees,
     pub(super) key: Key,
 }
 
 impl Alarm {
     /// Creates an alarm with this evidence, in any order. Two facts may come from one message.
-    pub(super) fn new(invariant: Invariant, mut evidence: Vec<Seen>, said: String) -> Self {
+    pub(super) fn new(invariant: Invariant, mut evidence: Vec<Seen>, said: Sentence) -> Self {
         let group = evidence.last().map_or(Group::ONLY, |seen| seen.message.group);
         evidence.sort_by_key(|seen| seen.at);
         evidence.dedup();
         let at = evidence.last().map_or(Nanos::ZERO, |seen| seen.at);
-        Self { invariant, at, group, evidence, said, key: (0, 0) }
+        Self { invariant, at, group, evidence, said, rests_on: Guarantees::NONE, key: (0, 0) }
     }
 }
 
@@ -51,31 +55,23 @@ pub(super) struct Alarms {
     known: FxHashSet<(Invariant, Group, Key)>,
     /// For each invariant: the number of alarms in the list, and of those beyond the limit.
     counts: [(u64, u64); Invariant::ALL.len()],
-    /// For each invariant: how often it was tested.
-    made: [u64; Invariant::ALL.len()],
-    /// The invariants that do not apply to the protocol.
-    pub(super) unchecked: Invariants,
+    /// For each invariant: the outcomes of its tests, other than violations.
+    pub(super) accounts: [Account; Invariant::ALL.len()],
+    pub(super) quirks: Quirks,
     /// The restarts that excuse a group in memory.
     pub(super) losses: Losses,
-    /// For each invariant: why a test of it had no result.
-    pub(super) open: [Option<&'static str>; Invariant::ALL.len()],
 }
 
 impl Alarms {
-    /// Counts a test of an invariant.
+    /// Counts a test that found no contradiction, or an excused one.
     #[inline]
-    pub(super) fn made(&mut self, invariant: Invariant) {
-        self.made[invariant as usize] += 1;
+    pub(super) fn record(&mut self, invariant: Invariant, outcome: Outcome) {
+        self.accounts[invariant as usize].ledger.record(outcome);
     }
 
-    /// Notes that a test of an invariant had no result.
-    pub(super) fn leave_open(&mut self, invariant: Invariant, why: &'static str) {
-        self.open[invariant as usize] = Some(why);
-    }
-
-    /// How often an invariant was tested.
-    pub(super) fn tests(&self, invariant: Invariant) -> u64 {
-        self.made[invariant as usize]
+    /// Counts a test that leaves its invariant undecided.
+    pub(super) fn doubt(&mut self, invariant: Invariant, outcome: Outcome, why: &'static str) {
+        self.accounts[invariant as usize].doubt(outcome, why);
     }
 
     /// The number of violations found. Those beyond the limit may be counted more than once.
@@ -93,16 +89,17 @@ impl Alarms {
         invariant: Invariant,
         key: Key,
         evidence: &[&Seen],
-        said: impl FnOnce() -> String,
+        said: impl FnOnce() -> Sentence,
     ) -> bool {
         let group = evidence.last().map_or(Group::ONLY, |seen| seen.message.group);
-        let (kept, beyond) = &mut self.counts[invariant as usize];
-        if self.unchecked.covers(invariant)
-            || self.known.contains(&(invariant, group, key))
-            || self.losses.explain(invariant, evidence)
-        {
+        if !self.quirks.checks(invariant) || self.known.contains(&(invariant, group, key)) {
             return false;
         }
+        if self.losses.explain(invariant, evidence) {
+            self.record(invariant, Outcome::Excused);
+            return false;
+        }
+        let (kept, beyond) = &mut self.counts[invariant as usize];
         if *kept >= ALARMS_MAX {
             *beyond += 1;
             return false;
@@ -110,7 +107,9 @@ impl Alarms {
         *kept += 1;
         self.known.insert((invariant, group, key));
         let evidence = evidence.iter().map(|&seen| seen.clone()).collect();
-        self.list.push(Alarm { key, ..Alarm::new(invariant, evidence, said()) });
+        let alarm = Alarm::new(invariant, evidence, said());
+        let rests_on = premises::of(invariant, &alarm.evidence, self.quirks.guarantees);
+        self.list.push(Alarm { key, rests_on, ..alarm });
         true
     }
 }

@@ -4,7 +4,7 @@ use super::Seen;
 use crate::packet::NodeId;
 use crate::time::Nanos;
 use crate::wire::{Entry, Group, Kind, Member, Message, Position};
-use std::fmt::Write;
+use std::fmt::{self, Write};
 
 /// The node of each member, and the names of the nodes.
 #[derive(Debug, Default)]
@@ -18,23 +18,51 @@ pub(super) struct Names {
 /// Limit of members whose node is remembered.
 const MEMBERS_MAX: usize = 1_024;
 
-/// Follows a time in a sentence that was written before the rules' clock started.
-const EARLY: &str = " ns after the start of the nodes";
+/// Stands for a time in the template of a [`Sentence`].
+pub(super) const AT: char = '\u{fffc}';
 
-/// The sentence of an alarm as it is shown: with all its times on the rules' clock, or in seconds
-/// since the start of the nodes while `rules_start` is [`Nanos::MAX`].
-#[must_use]
-pub fn on_rules_clock(said: &str, rules_start: Nanos) -> String {
-    let convert = |part: &str| {
-        let part = part.strip_suffix(EARLY)?;
-        let before = part.trim_end_matches(|it: char| it.is_ascii_digit());
-        let at = Nanos(part[before.len()..].parse().ok()?);
-        Some(match rules_start {
-            Nanos::MAX => format!("{before}{:.3} s after the start of the nodes", at.as_secs_f64()),
-            start => format!("{before}{:.3} s", at.seconds_since(start)),
-        })
-    };
-    said.split_inclusive(EARLY).map(|part| convert(part).unwrap_or_else(|| part.into())).collect()
+/// A sentence whose times are written only when it is shown: the rules' clock may start later.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Sentence {
+    template: String,
+    times: Vec<Nanos>,
+}
+
+impl Sentence {
+    /// The template has one [`AT`] for each time.
+    pub(super) fn new(template: String, times: &[Nanos]) -> Self {
+        Self { template, times: times.to_vec() }
+    }
+
+    /// Adds text at its end.
+    pub(super) fn push(&mut self, text: &str) {
+        self.template += text;
+    }
+
+    /// The text with its times on the rules' clock, or in seconds since the start of the nodes
+    /// while `rules_start` is [`Nanos::MAX`].
+    #[must_use]
+    pub fn text(&self, rules_start: Nanos) -> String {
+        let mut times = self.times.iter().map(|at| time(*at, rules_start));
+        self.template
+            .split(AT)
+            .flat_map(|part| [part.into(), times.next().unwrap_or_default()])
+            .collect()
+    }
+}
+
+/// With its times on the clock of the events.
+impl fmt::Display for Sentence {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text(Nanos::ZERO))
+    }
+}
+
+fn time(at: Nanos, rules_start: Nanos) -> String {
+    match rules_start {
+        Nanos::MAX => format!("{:.3} s after the start of the nodes", at.as_secs_f64()),
+        start => format!("{:.3} s", at.seconds_since(start)),
+    }
 }
 
 impl Names {
@@ -55,14 +83,6 @@ impl Names {
         all.next().filter(|_| all.next().is_none())
     }
 
-    /// The time of an event on the rules' clock. Before that starts, see [`on_rules_clock`].
-    pub(super) fn time(&self, at: Nanos) -> String {
-        match self.rules_start {
-            Nanos::MAX => format!("{}{EARLY}", at.0),
-            start => format!("{:.3} s", at.seconds_since(start)),
-        }
-    }
-
     /// A node's name.
     pub(super) fn node(&self, node: NodeId) -> String {
         let name = self.nodes.get(usize::from(node.0));
@@ -80,7 +100,7 @@ impl Names {
     pub(super) fn evidence(&self, seen: &Seen) -> String {
         let Message { kind, term, previous, index, commit, granted, .. } = seen.message;
         let (sender, receiver) = (self.sender(seen), self.receiver(seen));
-        let mut text = format!("{}  {sender} -> {receiver}: ", self.time(seen.at));
+        let mut text = format!("{}  {sender} -> {receiver}: ", time(seen.at, self.rules_start));
         text += kind.word();
         let mut add = |what: &str, value: Option<String>| {
             if let Some(value) = value {

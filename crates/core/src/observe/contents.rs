@@ -4,12 +4,13 @@
 //! are declared, a difference between two receivers counts as soon as both have stood or led.
 
 use super::alarm::{Alarm, Context, Invariant};
-use super::alarm_text::Names;
+use super::alarm_text::{AT, Names, Sentence};
 use super::variations::Variation;
 use super::{Excerpts, Seen, SharedMessage, alarm_text};
 use crate::packet::NodeId;
 use crate::wire::Position;
 use crate::wire::described::may_be_one_entry;
+use raftq_common::ledger::Outcome;
 use rustc_hash::FxHashSet;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -55,19 +56,18 @@ impl Contents {
         context: &mut Context<'_>,
     ) {
         let receivers = [earlier.to, keep.seen.to];
-        let is_excused = context.quirks.has_witnesses && self.may_differ(receivers);
-        if !is_excused {
-            context.alarms.made(Invariant::LogMatching);
-        }
+        let is_excused = !context.quirks.guarantees.all_get_content && self.may_differ(receivers);
         if known == hash {
-            return;
+            let outcome = if is_excused { Outcome::Excused } else { Outcome::Passed };
+            return context.alarms.record(Invariant::LogMatching, outcome);
         }
         let difference = Difference { at, appends: [Arc::clone(earlier), keep.arc()] };
         if context.quirks.hashes_show_order && may_be_one_entry(known, hash) {
             let why = if context.quirks.hashes_show_unlisted { UNLISTED } else { REORDERED };
-            context.alarms.leave_open(Invariant::LogMatching, why);
+            context.alarms.doubt(Invariant::LogMatching, Outcome::Suspect, why);
             difference.warn(context);
         } else if is_excused {
+            context.alarms.record(Invariant::LogMatching, Outcome::Excused);
             self.excused.entry(receivers).or_insert(difference);
         } else {
             let hint = Variation::Witnesses.hint(self.may_differ(receivers), context.quirks);
@@ -86,31 +86,30 @@ impl Difference {
     fn raise(&self, hint: &str, context: &mut Context<'_>) {
         let Self { at: Position { index, term }, appends: [before, now] } = self;
         context.alarms.raise(Invariant::LogMatching, (*index, *term), &[before, now], || {
-            self.text(context.names) + hint
+            self.text(context.names, hint)
         });
     }
 
     fn warn(&self, context: &mut Context<'_>) {
         let Context { alarms, names, .. } = context;
-        if alarms.unproven.is_none() && !alarms.unchecked.covers(Invariant::LogMatching) {
+        if alarms.unproven.is_none() && alarms.quirks.checks(Invariant::LogMatching) {
             let evidence = self.appends.iter().map(|seen| Seen::clone(seen)).collect();
-            let said = self.text(names) + "; its content may be the same";
+            let said = self.text(names, "; its content may be the same");
             let alarm = Alarm::new(Invariant::LogMatching, evidence, said);
             alarms.unproven = Some(Alarm { key: (self.at.index, self.at.term), ..alarm });
         }
     }
 
-    fn text(&self, names: &Names) -> String {
+    fn text(&self, names: &Names, end: &str) -> Sentence {
         let Self { at: Position { index, term }, appends: [before, now] } = self;
-        format!(
-            "entry {index} of term {term} differs between two appends: one of {} at {}, and one of \
-             {} at {}{}",
+        let said = format!(
+            "entry {index} of term {term} differs between two appends: one of {} at {AT}, and one \
+             of {} at {AT}{}{end}",
             names.sender(before),
-            names.time(before.at),
             names.sender(now),
-            names.time(now.at),
             alarm_text::group(now.message.group),
-        )
+        );
+        Sentence::new(said, &[before.at, now.at])
     }
 }
 

@@ -27,10 +27,11 @@
 //! correct Raft sends either, so that is a violation, whatever the receiver did.
 
 use super::alarm::{Alarm, Context, Invariant};
-use super::alarm_text::{self, Names};
+use super::alarm_text::{self, AT, Names, Sentence};
 use super::{Seen, SharedMessage};
 use crate::time::Nanos;
 use crate::wire::{Kind, Position, Way};
+use raftq_common::ledger::Outcome;
 use rustc_hash::FxHashMap;
 use std::sync::Arc;
 
@@ -80,7 +81,7 @@ struct Late {
 
 /// The result of an append that contains something its sender learnt after it was deposed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Outcome {
+enum Effect {
     Rejected,
     /// The receiver accepted it, and can commit only entries that were compared with the append.
     Harmless,
@@ -170,10 +171,7 @@ impl Deposed {
     fn answered(&mut self, term: u64, keep: &mut SharedMessage<'_>, context: &mut Context<'_>) {
         let seen = keep.seen;
         // A match index says nothing about the entries after it.
-        let last = seen
-            .message
-            .index
-            .filter(|_| !context.quirks.is_described || context.quirks.has_last_index);
+        let last = seen.message.index.filter(|_| context.quirks.guarantees.index_limits_commit);
         for late in &mut self.late {
             let AppendResult::Awaited { alone } = late.answer else { continue };
             if (late.append.flow, late.append.way) != (seen.flow, seen.way.other()) {
@@ -200,7 +198,7 @@ impl Deposed {
     /// Why the effect of such an append is unknown, if it is.
     pub(super) fn why_open(&self) -> Option<&'static str> {
         let open =
-            self.late.iter().find(|late| late.has_learnt && late.outcome() == Outcome::Unknown)?;
+            self.late.iter().find(|late| late.has_learnt && late.effect() == Effect::Unknown)?;
         Some(match open.answer {
             AppendResult::Accepted(..) => {
                 "a deposed leader's append was accepted, and `commit` or `last_index` is unknown"
@@ -212,7 +210,7 @@ impl Deposed {
     /// Appends of deposed leaders that are no violation, but should be reported.
     pub(super) fn warnings<'a>(&'a self, names: &'a Names) -> impl Iterator<Item = Alarm> + 'a {
         let learnt = self.late.iter().filter(|late| late.has_learnt);
-        let harmless = learnt.filter(|late| late.outcome() != Outcome::Dangerous);
+        let harmless = learnt.filter(|late| late.effect() != Effect::Dangerous);
         harmless.map(|late| {
             let evidence = late.evidence().into_iter().cloned().collect();
             Alarm::new(Invariant::LeaderCompleteness, evidence, late.said(names))
@@ -229,28 +227,27 @@ impl Late {
         before.saturating_add(message.entries.into()).saturating_sub(has_entry_0.into())
     }
 
-    fn outcome(&self) -> Outcome {
+    fn effect(&self) -> Effect {
         match &self.answer {
-            AppendResult::Rejected(_) => Outcome::Rejected,
+            AppendResult::Rejected(_) => Effect::Rejected,
             AppendResult::Accepted(_, last) => {
                 match [self.append.message.commit, *last].map(|index| Some(index? > self.end())) {
-                    [Some(false), _] | [_, Some(false)] => Outcome::Harmless,
-                    [Some(true), Some(true)] => Outcome::Dangerous,
-                    _ => Outcome::Unknown,
+                    [Some(false), _] | [_, Some(false)] => Effect::Harmless,
+                    [Some(true), Some(true)] => Effect::Dangerous,
+                    _ => Effect::Unknown,
                 }
             }
-            _ if self.beyond.is_some() => Outcome::Rejected,
-            _ => Outcome::Unknown,
+            _ if self.beyond.is_some() => Effect::Rejected,
+            _ => Effect::Unknown,
         }
     }
 
     /// Raises the alarm as soon as it is certain.
     fn check(&self, context: &mut Context<'_>) {
-        if !self.has_learnt || self.outcome() == Outcome::Unknown {
+        if !self.has_learnt || self.effect() == Effect::Unknown {
             return;
         }
-        context.alarms.made(Invariant::LeaderCompleteness);
-        if self.outcome() == Outcome::Dangerous {
+        if self.effect() == Effect::Dangerous {
             // Each such append can lose different data, so each has a key. The highest bit
             // separates these keys from those that consist of two terms.
             let key = (self.term, self.append.at.0 | 1 << 63);
@@ -259,6 +256,8 @@ impl Late {
             context
                 .alarms
                 .raise(Invariant::LeaderCompleteness, key, &evidence, || self.said(names));
+        } else {
+            context.alarms.record(Invariant::LeaderCompleteness, Outcome::Passed);
         }
     }
 
@@ -271,7 +270,7 @@ impl Late {
         all.into_iter().flatten().map(|seen| &**seen).collect()
     }
 
-    fn said(&self, names: &Names) -> String {
+    fn said(&self, names: &Names) -> Sentence {
         let Seen { at, message, entries, .. } = &*self.append;
         let terms = entries.iter().map(|entry| entry.at.term);
         let latest = terms.chain(message.previous.map(|previous| previous.term)).max();
@@ -279,12 +278,12 @@ impl Late {
         with.extend(latest.filter(|t| *t > self.term).map(|t| format!("entries of term {t}")));
         with.extend(message.commit.map(|commit| format!("commit index {commit}")));
         let to = names.receiver(&self.append);
-        let became = match (self.outcome(), &self.answer) {
-            (Outcome::Rejected, _) => format!("{to} rejected it"),
-            (Outcome::Harmless, _) => {
+        let became = match (self.effect(), &self.answer) {
+            (Effect::Rejected, _) => format!("{to} rejected it"),
+            (Effect::Harmless, _) => {
                 format!("{to} accepted it, and had no further entries that it could commit")
             }
-            (Outcome::Dangerous, AppendResult::Accepted(_, last)) => {
+            (Effect::Dangerous, AppendResult::Accepted(_, last)) => {
                 let first = self.end().saturating_add(1);
                 let last = last.zip(message.commit).map(|(i, c)| i.min(c));
                 let last = last.map_or("on".into(), |last| format!("to {last}"));
@@ -298,15 +297,15 @@ impl Late {
             }
             _ => format!("whether {to} accepted it was not seen"),
         };
-        format!(
-            "{}, deposed, still sent in its old term {} at {}: an append with {}, learnt from its \
-             successor; {became}{}",
+        let said = format!(
+            "{}, deposed, still sent in its old term {} at {AT}: an append with {}, learnt from \
+             its successor; {became}{}",
             names.sender(&self.append),
             self.term,
-            names.time(*at),
             with.join(" and "),
             alarm_text::group(message.group),
-        )
+        );
+        Sentence::new(said, &[*at])
     }
 }
 

@@ -3,10 +3,11 @@
 //! An alarm is withheld while a path that its invariant depends on is in doubt in its own kinds of
 //! messages. It counts as soon as that path is found. Doubts about anything else leave it alone.
 
-use super::InvariantState;
+use super::account::Account;
 use super::alarm::{Alarm, Invariant};
 use crate::wire::fit::{Fit, State};
 use crate::wire::{Invariants, Kind, Message};
+use raftq_common::ledger::Outcome;
 use std::collections::BTreeMap;
 
 /// Limit of the subjects that are kept. A description has fewer.
@@ -75,25 +76,24 @@ impl Doubts {
         }
     }
 
-    /// The state of an invariant, given the one that the messages lead to.
-    pub(super) fn state(&self, invariant: Invariant, state: InvariantState) -> InvariantState {
+    /// Adds what is in doubt to the account of an invariant.
+    pub(super) fn add_to(&self, account: &mut Account, invariant: Invariant) {
         let hides = |fit: &Fit| {
             self.hides(fit) && (fit.affects == Invariants::NONE || fit.affects.covers(invariant))
         };
         let only = Invariants::of(|word| word == Invariant::LogMatching.word());
         let content = self.subjects.values().filter(|fit| fit.affects == only).map(|fit| fit.state);
-        match state {
-            InvariantState::Violated(_) => state,
-            _ if self.withheld.iter().any(|alarm| alarm.invariant == invariant) => {
-                InvariantState::Open("violated, unless the description is wrong; see the warning")
-            }
-            _ if self.subjects.values().any(hides) => {
-                InvariantState::Open("the description does not fit")
-            }
-            _ if invariant == Invariant::LogMatching && content.max() == Some(State::Missing) => {
-                InvariantState::NotMade("no entry had content")
-            }
-            _ => state,
+        let has_no_content =
+            invariant == Invariant::LogMatching && content.max() == Some(State::Missing);
+        if has_no_content && account.ledger.violated + account.ledger.suspect == 0 {
+            *account = Account::not_made("no entry had content");
+        }
+        if self.subjects.values().any(hides) {
+            account.doubt(Outcome::Missing, "the description does not fit");
+        }
+        for _ in self.withheld.iter().filter(|alarm| alarm.invariant == invariant) {
+            let why = "violated, unless the description is wrong; see the warning";
+            account.doubt(Outcome::Suspect, why);
         }
     }
 

@@ -25,8 +25,8 @@ use std::fmt::{self, Write};
 /// The version of a file. Version 1 was never compressed. Version 2 may have [`Header::bytes_max`],
 /// and version 3 says what was delivered and read, which request a response answers, and when the
 /// members changed. Version 4 has further quirks, the content of those changes, exchanges, and
-/// excerpts of entries that differ.
-pub const VERSION: u32 = 4;
+/// excerpts of entries that differ. Version 5 lists the guarantees of the protocol.
+pub const VERSION: u32 = 5;
 
 const JOINED: &str = "another record begins here; check each of them alone";
 
@@ -39,6 +39,7 @@ pub struct Header {
     pub protocol: String,
     /// Its quirks. Without them, they are those of the protocol of that name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "crate::wire::released::quirks")]
     pub quirks: Option<Quirks>,
     /// The nodes' names, in the order of the table.
     pub nodes: Vec<String>,

@@ -1,6 +1,7 @@
 //! One group: the leader of each term, the votes, and the terms of restarted members.
 
 use super::alarm::{Context, Invariant};
+use super::alarm_text::{AT, Sentence};
 use super::ballots::Ballots;
 use super::incarnations::{Incarnations, Place};
 use super::results::{ELECTIONS_MAX, Election, GroupSeen};
@@ -9,6 +10,7 @@ use super::{Seen, SharedMessage, alarm_text, members};
 use crate::packet::NodeId;
 use crate::time::Nanos;
 use crate::wire::{Group, Kind, Member, Position};
+use raftq_common::ledger::Outcome;
 use raftq_common::number::to_u32;
 use rustc_hash::{FxHashMap, FxHashSet};
 use std::collections::{BTreeMap, VecDeque};
@@ -117,6 +119,8 @@ pub(super) struct GroupState {
     stood: BTreeMap<u64, Vec<Candidacy>>,
     votes: FxHashMap<(Voter, u64), Vote>,
     vote_order: VecDeque<(Voter, u64)>,
+    /// The highest term of a vote that was forgotten.
+    votes_forgotten: u64,
     /// The highest term in which each member requested votes.
     asked: FxHashMap<Member, u64>,
     pub(super) ballots: Ballots,
@@ -139,6 +143,7 @@ impl GroupState {
             stood: BTreeMap::new(),
             votes: FxHashMap::default(),
             vote_order: VecDeque::new(),
+            votes_forgotten: 0,
             asked: FxHashMap::default(),
             ballots: Ballots::default(),
             first: FxHashMap::default(),
@@ -190,10 +195,13 @@ impl GroupState {
     ) {
         let Some(own) = place.incarnation else { return };
         if self.terms.len() >= MEMBERS_MAX && !self.terms.contains_key(&voter) {
-            return;
+            return context.alarms.record(Invariant::TermsHold, Outcome::Unknown);
         }
-        if own > 0 && exact && self.compare_term(voter, own, term, keep.seen, context) {
-            context.alarms.made(Invariant::TermsHold);
+        if own > 0
+            && exact
+            && let Some(outcome) = self.compare_term(voter, own, term, keep.seen, context)
+        {
+            context.alarms.record(Invariant::TermsHold, outcome);
         }
         let known = self.terms.entry(voter).or_default();
         match known.iter_mut().find(|adopted| adopted.incarnation == own) {
@@ -219,7 +227,7 @@ impl GroupState {
     }
 
     /// Raises an alarm if an earlier process was in a later term than the process `own`, which is
-    /// in `term` at most. Returns whether the term of an earlier one is known.
+    /// in `term` at most. Otherwise returns the outcome, if the term of an earlier one is known.
     pub(super) fn compare_term(
         &self,
         voter: Voter,
@@ -227,46 +235,49 @@ impl GroupState {
         term: u64,
         now: &Seen,
         context: &mut Context<'_>,
-    ) -> bool {
-        let Some(known) = self.terms.get(&voter) else { return false };
+    ) -> Option<Outcome> {
+        let known = self.terms.get(&voter)?;
         // A border that was reported late may have moved an earlier message to a later process.
         let earlier = known.iter().filter(|adopted| adopted.incarnation < own);
         let is_unstored = earlier.clone().all(|adopted| adopted.stored_term() <= term);
         let hint = Variation::AsyncStorage.hint(is_unstored, context.quirks);
-        let is_async = context.quirks.has_async_storage;
+        let is_async = !context.quirks.guarantees.stores_term_first;
+        let is_lower = earlier.clone().any(|adopted| adopted.highest().0 > term);
         let earlier =
             earlier.filter_map(|it| if is_async { it.stored.as_ref() } else { Some(it.highest()) });
         let earlier = earlier.filter(|(highest, seen)| {
             *highest <= term
                 || context.lives.place(seen).incarnation.is_some_and(|other| other < own)
         });
-        let Some((highest, before)) = earlier.max_by_key(|(highest, _)| *highest) else {
-            return false;
-        };
+        let (highest, before) = earlier.max_by_key(|(highest, _)| *highest)?;
         if *highest > term {
             let key = (voter.number(), u64::from(own));
             context.alarms.raise(Invariant::TermsHold, key, &[before, now], || {
                 let is_pre_vote = now.message.kind == Kind::PreVoteRequest;
-                let is_bound = is_pre_vote && !context.quirks.pre_vote_has_next_term();
+                let is_bound = is_pre_vote && !context.quirks.guarantees.pre_vote_has_next_term;
                 let bound = if is_bound { " or lower" } else { "" };
-                let rests_on_key = context.quirks.pre_votes_ask_ahead && *highest - 1 == term;
+                let rests_on_key = context.quirks.is_described && !is_bound && *highest - 1 == term;
                 let assumption = if is_pre_vote && rests_on_key {
                     "; raftq assumes that a pre-vote has its sender's term plus one, because the \
                      description has `pre_vote_term: next`"
                 } else {
                     ""
                 };
-                format!(
-                    "{} was in term {highest} at {}, and after its restart in term {term}{bound} \
-                     at {}, although raftq did not wipe it{}{hint}{assumption}",
+                let said = format!(
+                    "{} was in term {highest} at {AT}, and after its restart in term \
+                     {term}{bound} at {AT}, although raftq did not wipe it{}{hint}{assumption}",
                     context.names.sender(now),
-                    context.names.time(before.at),
-                    context.names.time(now.at),
                     alarm_text::group(self.group),
-                )
+                );
+                Sentence::new(said, &[before.at, now.at])
             });
+            return None;
         }
-        true
+        Some(match (is_lower, is_async) {
+            (false, _) => Outcome::Passed,
+            (true, true) => Outcome::Excused,
+            (true, false) => Outcome::Unknown,
+        })
     }
 
     /// The first message that shows the sender's process in a term above `term`, if it was seen
@@ -338,10 +349,12 @@ impl GroupState {
         keep: &mut SharedMessage<'_>,
         context: &mut Context<'_>,
     ) {
-        let Some(candidate) = keep.seen.message.to else { return };
-        let may_be_old = context.quirks.vote_may_have_old_term() || self.ballots.has_old_terms;
-        if !may_be_old || self.asked.get(&candidate) == Some(&term) {
-            self.vote(voter, term, candidate, keep, context);
+        let may_be_old = !context.quirks.guarantees.vote_has_new_term || self.ballots.has_old_terms;
+        match keep.seen.message.to {
+            Some(candidate) if !may_be_old || self.asked.get(&candidate) == Some(&term) => {
+                self.vote(voter, term, candidate, keep, context);
+            }
+            _ => context.alarms.record(Invariant::OneVote, Outcome::Unknown),
         }
     }
 
@@ -354,11 +367,12 @@ impl GroupState {
         context: &mut Context<'_>,
     ) {
         let Some(vote) = self.votes.get(&(voter, term)) else {
-            context.alarms.made(Invariant::OneVote);
+            context.alarms.record(Invariant::OneVote, first_of(term, self.votes_forgotten));
             if self.vote_order.len() == VOTES_MAX
                 && let Some(oldest) = self.vote_order.pop_front()
             {
                 self.votes.remove(&oldest);
+                self.votes_forgotten = self.votes_forgotten.max(oldest.1);
             }
             self.vote_order.push_back((voter, term));
             self.votes.insert((voter, term), Vote { candidate, seen: keep.arc() });
@@ -372,34 +386,35 @@ impl GroupState {
             && node(keep.seen).is_some()
             && node(keep.seen) == node(&vote.seen)
         {
-            return context.alarms.leave_open(Invariant::OneVote, TWO_NAMES);
+            return context.alarms.doubt(Invariant::OneVote, Outcome::Suspect, TWO_NAMES);
         }
         let is_lost = self.may_be_lost(voter, &vote.seen, keep.seen, context.lives);
         let fits = is_lost || self.may_be_lost(voter, keep.seen, &vote.seen, context.lives);
-        if fits && (context.quirks.has_async_storage || context.quirks.stores_own_vote_late) {
+        let guarantees = context.quirks.guarantees;
+        if fits && !(guarantees.stores_term_first && guarantees.stores_own_vote_first) {
             if is_lost {
                 self.votes.insert((voter, term), Vote { candidate, seen: keep.arc() });
             }
-            return;
+            return context.alarms.record(Invariant::OneVote, Outcome::Excused);
         }
         let hint = Variation::AsyncStorage.hint(fits, context.quirks);
         let how = |seen: &Seen, candidate: Member| {
-            let at = context.names.time(seen.at);
             if seen.message.kind == Kind::VoteRequest {
-                format!("for itself at {at}")
+                format!("for itself at {AT}")
             } else {
-                format!("for {} at {at}", context.names.member(candidate))
+                format!("for {} at {AT}", context.names.member(candidate))
             }
         };
         let (before, now) = (&vote.seen, keep.seen);
         context.alarms.raise(Invariant::OneVote, (voter.number(), term), &[before, now], || {
-            format!(
+            let said = format!(
                 "{} voted twice in term {term}: {}, and {}{}{hint}",
                 context.names.sender(now),
                 how(before, vote.candidate),
                 how(now, candidate),
                 alarm_text::group(self.group),
-            )
+            );
+            Sentence::new(said, &[before.at, now.at])
         });
     }
 
@@ -423,7 +438,9 @@ impl GroupState {
         context: &mut Context<'_>,
     ) -> bool {
         let Some(led) = self.leaders.get(&term) else {
-            context.alarms.made(Invariant::ElectionSafety);
+            let oldest = self.leaders.keys().next().filter(|_| self.leaders.len() == TERMS_MAX);
+            let outcome = first_of(term, oldest.copied().unwrap_or(0));
+            context.alarms.record(Invariant::ElectionSafety, outcome);
             self.leaders.insert(term, TermLeader { member, seen: keep.arc() });
             trim(&mut self.leaders, &mut self.forgotten);
             return true;
@@ -432,22 +449,21 @@ impl GroupState {
             return false;
         }
         if context.quirks.is_described && context.lives.is_same_process(&led.seen, keep.seen) {
-            context.alarms.leave_open(Invariant::ElectionSafety, TWO_NAMES);
+            context.alarms.doubt(Invariant::ElectionSafety, Outcome::Suspect, TWO_NAMES);
         } else {
             let (before, now) = (&led.seen, keep.seen);
             let has_snapshot = [before.message.kind, now.message.kind].contains(&Kind::Snapshot);
             let hint = Variation::FollowerSnapshots.hint(has_snapshot, context.quirks);
             context.alarms.raise(Invariant::ElectionSafety, (term, 0), &[before, now], || {
-                format!(
-                    "{} and {} both led in term {term}: {} at {}, {} at {}{}{hint}",
+                let said = format!(
+                    "{} and {} both led in term {term}: {} at {AT}, {} at {AT}{}{hint}",
                     context.names.member(led.member),
                     context.names.member(member),
                     alarm_text::kind(before.message.kind),
-                    context.names.time(before.at),
                     alarm_text::kind(now.message.kind),
-                    context.names.time(now.at),
                     alarm_text::group(self.group),
-                )
+                );
+                Sentence::new(said, &[before.at, now.at])
             });
         }
         false
@@ -509,6 +525,12 @@ impl GroupState {
         });
         self.past.iter().cloned().chain(now)
     }
+}
+
+/// The outcome of the first vote or leader that is known in a term. Others may have been in the
+/// terms up to `forgotten`.
+const fn first_of(term: u64, forgotten: u64) -> Outcome {
+    if term > forgotten { Outcome::Passed } else { Outcome::Unknown }
 }
 
 fn trim<T>(terms: &mut BTreeMap<u64, T>, forgotten: &mut u64) {

@@ -136,11 +136,16 @@ impl Incarnations {
 
     /// The sender of a message.
     pub(super) fn place(&self, seen: &Seen) -> Place {
+        self.place_at(seen.from, seen)
+    }
+
+    /// The process at one end of a message.
+    pub(super) fn place_at(&self, node: Option<NodeId>, seen: &Seen) -> Place {
         let (earliest, latest) = (seen.at.saturating_sub(self.error), seen.at + self.error);
         if earliest < self.void_before {
             return Place { life: None, incarnation: None };
         }
-        let Some(node) = seen.from else {
+        let Some(node) = node else {
             let life = (!self.any_wiped).then_some(0);
             return Place { life, incarnation: None };
         };

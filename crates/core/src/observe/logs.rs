@@ -33,6 +33,7 @@
 //! had in that term: see `deposed.rs`.
 
 use super::alarm::{Context, Invariant};
+use super::alarm_text::{AT, Sentence};
 use super::contents::Contents;
 use super::deposed::Deposed;
 use super::group::{GroupState, Voter};
@@ -41,6 +42,7 @@ use super::store::{Fact, Store};
 use super::{Seen, SharedMessage, alarm_text};
 use crate::time::Nanos;
 use crate::wire::{Kind, Member, Position, Way};
+use raftq_common::ledger::Outcome;
 use rustc_hash::FxHashMap;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
@@ -54,6 +56,10 @@ const CONTESTED_MAX: usize = 4_096;
 /// Limit of connection directions in which commits are followed. When it is reached, all are
 /// forgotten.
 const RISING_MAX: usize = 16_384;
+
+/// The invariants that compare an entry with earlier statements about its index.
+const OF_ENTRIES: [Invariant; 3] =
+    [Invariant::LogMatching, Invariant::LeaderAppendOnly, Invariant::LeaderCompleteness];
 
 /// The highest index that the leader of a term declared committed.
 #[derive(Debug)]
@@ -201,6 +207,11 @@ impl Logs {
         context: &mut Context<'_>,
     ) {
         self.deposed.learnt(at, context);
+        if store.may_have_forgotten(self.id, at.index) {
+            for invariant in OF_ENTRIES {
+                context.alarms.record(invariant, Outcome::Unknown);
+            }
+        }
         let facts = store.at(self.id, at.index);
         let mut is_new = true;
         let mut differs = false;
@@ -217,14 +228,14 @@ impl Logs {
                 continue;
             }
             if is_same_leader {
-                context.alarms.made(Invariant::LeaderAppendOnly);
+                context.alarms.record(Invariant::LeaderAppendOnly, Outcome::Passed);
                 // The statement is known already, unless this message adds the hash.
-                let is_other = context.quirks.has_witnesses && fact.hash != hash;
+                let is_other = !context.quirks.guarantees.all_get_content && fact.hash != hash;
                 is_new &= (fact.hash.is_none() || is_other) && hash.is_some();
             } else if let Some(claim) = self.claims.get(&fact.leader_term.min(leader_term))
                 && claim.commit >= at.index
             {
-                context.alarms.made(Invariant::LeaderCompleteness);
+                context.alarms.record(Invariant::LeaderCompleteness, Outcome::Passed);
             }
             if let (Some(known), Some(hash)) = (fact.hash, hash) {
                 self.contents.compare(at, [known, hash], &fact.seen, keep, context);
@@ -250,30 +261,31 @@ impl Logs {
         let (low, high) =
             if one.leader_term < other.leader_term { (one, other) } else { (other, one) };
         let Some(claim) = self.claims.get(&low.leader_term) else { return };
-        if claim.commit < index || !context.lives.is_same_process(&low.seen, &claim.seen) {
+        if claim.commit < index {
             return;
         }
-        context.alarms.made(Invariant::LeaderCompleteness);
+        if !context.lives.is_same_process(&low.seen, &claim.seen) {
+            return context.alarms.record(Invariant::LeaderCompleteness, Outcome::Unknown);
+        }
         let key = (low.leader_term, high.leader_term);
         let evidence = [&*low.seen, &claim.seen, &high.seen];
         let wiped = without_data(context);
         context.alarms.raise(Invariant::LeaderCompleteness, key, &evidence, || {
-            format!(
-                "{}, leader of term {}, had declared everything up to {} committed at {}, with an \
-                 entry of term {} at {index}; {}, leader of term {}, has one of term {} there at \
-                 {}{}{}",
+            let said = format!(
+                "{}, leader of term {}, had declared everything up to {} committed at {AT}, with \
+                 an entry of term {} at {index}; {}, leader of term {}, has one of term {} there \
+                 at {AT}{}{}",
                 context.names.sender(&low.seen),
                 low.leader_term,
                 claim.commit,
-                context.names.time(claim.seen.at),
                 low.term,
                 context.names.sender(&high.seen),
                 high.leader_term,
                 high.term,
-                context.names.time(high.seen.at),
                 alarm_text::group(high.seen.message.group),
                 wiped,
-            )
+            );
+            Sentence::new(said, &[claim.seen.at, high.seen.at])
         });
     }
 
@@ -304,6 +316,9 @@ impl Logs {
                 self.claims.pop_first();
             }
             for &index in self.contested.range(before.map_or(0, |it| it + 1)..=commit) {
+                if store.may_have_forgotten(self.id, index) {
+                    context.alarms.record(Invariant::LeaderCompleteness, Outcome::Unknown);
+                }
                 let facts = store.at(self.id, index);
                 let Some(low) = facts.iter().find(|fact| fact.leader_term == term) else {
                     continue;
@@ -330,12 +345,11 @@ impl Logs {
     fn complete(&self, state: &GroupState, earlier: u64, later: u64, context: &mut Context<'_>) {
         let Some(claim) = self.claims.get(&earlier) else { return };
         let Some((led, last, request)) = state.elected_with(later, context.lives) else { return };
-        context.alarms.made(Invariant::LeaderCompleteness);
         let top = claim.top.as_ref().filter(|(top, said)| {
             top.term > last.term && context.lives.is_same_process(said, &claim.seen)
         });
         if last.index >= claim.commit && top.is_none() {
-            return;
+            return context.alarms.record(Invariant::LeaderCompleteness, Outcome::Passed);
         }
         let mut evidence = vec![&*claim.seen, request, &led.seen];
         let wiped = without_data(context);
@@ -347,18 +361,17 @@ impl Logs {
             what = format!("{what}, with an entry of term {} at {}", top.term, top.index);
         }
         context.alarms.raise(Invariant::LeaderCompleteness, (earlier, later), &evidence, || {
-            format!(
-                "{}, leader of term {earlier}, had declared {what} at {}; {} leads in term {later} \
-                 with a log that ended at {} (term {}) when it stood at {}{}{}",
+            let said = format!(
+                "{}, leader of term {earlier}, had declared {what} at {AT}; {} leads in term \
+                 {later} with a log that ended at {} (term {}) when it stood at {AT}{}{}",
                 context.names.member(claim.member),
-                context.names.time(claim.seen.at),
                 context.names.member(led.member),
                 last.index,
                 last.term,
-                context.names.time(request.at),
                 alarm_text::group(state.group),
                 wiped,
-            )
+            );
+            Sentence::new(said, &[claim.seen.at, request.at])
         });
     }
 
@@ -378,33 +391,42 @@ impl Logs {
             if commit <= rising.commit {
                 return;
             }
-            if let Some(fact) = store.of_leader(self.id, commit, term)
-                && context.lives.is_same_process(&fact.seen, keep.seen)
-            {
-                context.alarms.made(Invariant::CommitsOwnTerm);
-                if fact.term < term {
-                    let now = keep.seen;
-                    let evidence = [&*rising.seen, &fact.seen, now];
-                    context.alarms.raise(Invariant::CommitsOwnTerm, (term, 0), &evidence, || {
-                        format!(
-                            "{}, leader of term {term}, raised its commit index from {} at {} to \
-                             {commit} at {}, where the entry is of term {}: copies of an earlier \
-                             term's entry must not be counted{}",
-                            context.names.sender(now),
-                            rising.commit,
-                            context.names.time(rising.seen.at),
-                            context.names.time(now.at),
-                            fact.term,
-                            alarm_text::group(now.message.group),
-                        )
-                    });
+            let fact = store.of_leader(self.id, commit, term);
+            match fact.filter(|fact| context.lives.is_same_process(&fact.seen, keep.seen)) {
+                Some(fact) if fact.term < term => {
+                    counted_earlier(rising, commit, fact, keep.seen, context)
                 }
+                Some(_) => context.alarms.record(Invariant::CommitsOwnTerm, Outcome::Passed),
+                None => context.alarms.record(Invariant::CommitsOwnTerm, Outcome::Unknown),
             }
         } else if self.rising.len() >= RISING_MAX {
             self.rising.clear();
         }
         self.rising.insert(way, LastCommit { term, member, commit, seen: keep.arc() });
     }
+}
+
+/// Raises an alarm: a leader has raised its commit index to an entry of an earlier term.
+fn counted_earlier(
+    before: &LastCommit,
+    commit: u64,
+    fact: &Fact,
+    now: &Seen,
+    context: &mut Context<'_>,
+) {
+    let (term, evidence) = (before.term, [&*before.seen, &fact.seen, now]);
+    context.alarms.raise(Invariant::CommitsOwnTerm, (term, 0), &evidence, || {
+        let said = format!(
+            "{}, leader of term {term}, raised its commit index from {} at {AT} to {commit} at \
+             {AT}, where the entry is of term {}: copies of an earlier term's entry must not be \
+             counted{}",
+            context.names.sender(now),
+            before.commit,
+            fact.term,
+            alarm_text::group(now.message.group),
+        );
+        Sentence::new(said, &[before.seen.at, now.at])
+    });
 }
 
 /// Raises an alarm: a leader reports two different terms for one index of its own log.
@@ -416,19 +438,17 @@ fn changed_own(
     context: &mut Context<'_>,
 ) {
     let now = keep.seen;
-    context.alarms.made(Invariant::LeaderAppendOnly);
     context.alarms.raise(Invariant::LeaderAppendOnly, (term, 0), &[&fact.seen, now], || {
-        format!(
-            "{}, leader of term {term}, had an entry of term {} at index {} at {}, and one of term \
-             {} at {}{}",
+        let said = format!(
+            "{}, leader of term {term}, had an entry of term {} at index {} at {AT}, and one of \
+             term {} at {AT}{}",
             context.names.sender(now),
             fact.term,
             at.index,
-            context.names.time(fact.seen.at),
             at.term,
-            context.names.time(now.at),
             alarm_text::group(now.message.group),
-        )
+        );
+        Sentence::new(said, &[fact.seen.at, now.at])
     });
 }
 

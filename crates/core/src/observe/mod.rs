@@ -17,6 +17,8 @@
 //! deposed.rs  leaders that still send in their old term
 //! conformance/  whether each message is justified by what its sender has received
 //! alarm.rs    violations with their evidence; alarm_text.rs has their text
+//! premises.rs the guarantees that an alarm rests on
+//! account.rs  the outcomes of all tests of an invariant
 //! results.rs  the results
 //! leaders.rs  the current leader, for the verdict loop
 //! file.rs     all events as text, to be judged again
@@ -27,6 +29,7 @@
 //! within one direction of one connection, and between the processes of a node if `incarnations.rs`
 //! is certain.
 
+mod account;
 mod alarm;
 mod alarm_text;
 mod ballots;
@@ -44,6 +47,7 @@ mod logs;
 mod losses;
 mod members;
 mod model;
+mod premises;
 mod replaced;
 mod results;
 mod store;
@@ -53,7 +57,7 @@ mod variations;
 
 pub use crate::wire::Coverage;
 pub use alarm::{ALARMS_MAX, Alarm, Invariant};
-pub use alarm_text::{member_text, on_rules_clock};
+pub use alarm_text::{Sentence, member_text};
 pub use doubts::Doubts;
 pub use events::{Event, Seen};
 pub use excerpts::{Excerpts, Hide};
@@ -68,6 +72,7 @@ use crate::packet::NodeId;
 use crate::time::Nanos;
 use crate::wire::recent::PAIRS_MAX;
 use crate::wire::{Balance, Group, Kind, Quirks};
+use account::Account;
 use alarm::{Alarms, Context};
 use alarm_text::Names;
 use conformance::Conformance;
@@ -76,6 +81,7 @@ use incarnations::Incarnations;
 use logs::{Logs, Sender};
 use losses::Losses;
 use members::Members;
+use raftq_common::ledger::Outcome;
 use raftq_common::number::to_u32;
 use replaced::Replaced;
 use rustc_hash::{FxHashMap, FxHashSet};
@@ -147,8 +153,21 @@ impl Observer {
     #[must_use]
     pub fn with_quirks(mut self, quirks: Quirks) -> Self {
         self.quirks = quirks;
-        self.alarms.unchecked = quirks.unchecked;
+        self.alarms.quirks = quirks;
         self
+    }
+
+    /// Limits the memory for facts about logs.
+    #[must_use]
+    pub fn with_memory(mut self, bytes: usize) -> Self {
+        self.store.bytes_max = Some(bytes);
+        self
+    }
+
+    /// How many tests of an invariant have passed so far.
+    #[must_use]
+    pub const fn passed(&self, invariant: Invariant) -> u64 {
+        self.alarms.accounts[invariant as usize].ledger.passed
     }
 
     /// Sets when the rules' clock started, if events count from an earlier time; [`Nanos::MAX`]
@@ -276,8 +295,9 @@ impl Observer {
         let doubtful = self.conformance.doubtful(self.quirks);
         warnings.extend(doubtful.iter().map(|(alarm, _)| alarm.clone()));
         warnings.sort_by_key(|warning| warning.at);
-        let invariants =
-            Invariant::ALL.map(|invariant| (invariant, self.state(invariant, &doubtful)));
+        let accounts = Invariant::ALL.map(|invariant| self.account(invariant, &doubtful));
+        let invariants = Invariant::ALL
+            .map(|invariant| (invariant, accounts[invariant as usize].state(invariant.unmet())));
         let mut doubts = self.doubts.causes();
         doubts.extend(self.members.namesakes().map(|both| {
             let both = both.map(|node| self.names.node(node)).join(" and ");
@@ -291,6 +311,7 @@ impl Observer {
             unjudged: self.unjudged,
             rules_start: self.names.rules_start,
             invariants: invariants.to_vec(),
+            counts: accounts.iter().map(|account| account.ledger).collect(),
             warnings,
             doubts,
             members: self.names.members.clone(),
@@ -302,40 +323,63 @@ impl Observer {
         }
     }
 
-    fn state(&self, invariant: Invariant, doubtful: &[(Alarm, &'static str)]) -> InvariantState {
+    /// All outcomes of an invariant, with those that are known only at the end.
+    fn account(&self, invariant: Invariant, doubtful: &[(Alarm, &'static str)]) -> Account {
+        if self.quirks.switched_off.has(invariant.word()) {
+            return Account::not_made("switched off by `unchecked`");
+        }
+        let mut account = if self.quirks.unchecked.covers(invariant) {
+            Account::not_made("the description leaves it out, or its fields")
+        } else if let Some(why) = self.conformance.obstacle(invariant, self.quirks) {
+            Account::not_made(why)
+        } else {
+            self.tested(invariant, doubtful)
+        };
         if matches!(invariant, Invariant::MajorityElects | Invariant::MajorityCommits)
             && self.has_disjoint_quorums()
-            && self.alarms.count(invariant) == 0
         {
-            return InvariantState::Open(DISJOINT);
+            account.doubt(Outcome::Missing, DISJOINT);
         }
-        if self.quirks.unchecked.covers(invariant) {
-            return InvariantState::NotMade("the description leaves it out, or its fields");
-        }
-        if let Some(why) = self.conformance.obstacle(invariant, self.quirks) {
-            return InvariantState::NotMade(why);
-        }
-        let doubt = doubtful.iter().find(|it| it.0.invariant == invariant).map(|it| it.1);
-        let open = self.alarms.open[invariant as usize].or(doubt).or_else(|| match invariant {
+        account
+    }
+
+    fn tested(&self, invariant: Invariant, doubtful: &[(Alarm, &'static str)]) -> Account {
+        let mut account = self.alarms.accounts[invariant as usize];
+        account.ledger.record_many(Outcome::Violated, self.alarms.count(invariant));
+        account.ledger.record_many(Outcome::Unknown, self.conformance.unconfirmed(invariant));
+        let (outcome, why) = match invariant {
             Invariant::LeaderCompleteness => {
-                self.groups.iter().find_map(|(_, logs)| logs.deposed.why_open())
+                (Outcome::Suspect, self.groups.iter().find_map(|(_, logs)| logs.deposed.why_open()))
             }
             Invariant::KeepsEntries
             | Invariant::VotesUpToDate
             | Invariant::AcceptsMatch
-            | Invariant::MajorityCommits => self.conformance.unpaired(),
-            Invariant::ElectionSafety | Invariant::OneVote => {
-                self.members.namesakes().map(|_| "two nodes have the same `from`")
-            }
-            _ => None,
-        });
-        let state = match (self.alarms.count(invariant), open, self.alarms.tests(invariant)) {
-            (0, Some(why), _) => InvariantState::Open(why),
-            (0, None, 0) => InvariantState::NotMade(invariant.unmet()),
-            (0, None, made) => InvariantState::Holds(made),
-            (alarms, ..) => InvariantState::Violated(alarms),
+            | Invariant::MajorityCommits => (Outcome::Missing, self.conformance.unpaired()),
+            Invariant::ElectionSafety | Invariant::OneVote => (
+                Outcome::Missing,
+                self.members.namesakes().map(|_| "two nodes have the same `from`"),
+            ),
+            _ => (Outcome::Missing, None),
         };
-        self.doubts.state(invariant, self.replaced.state(invariant, state))
+        if let Some(why) = why {
+            account.doubt(outcome, why);
+        }
+        for (_, why) in doubtful.iter().rev().filter(|(alarm, _)| alarm.invariant == invariant) {
+            account.doubt(Outcome::Suspect, why);
+        }
+        self.replaced.add_to(&mut account, invariant);
+        self.doubts.add_to(&mut account, invariant);
+        account
+    }
+
+    /// Counts a message whose sender or term is unknown.
+    fn skip(&mut self, Seen { message, .. }: &Seen) {
+        let is_vote = message.kind == Kind::VoteResponse && message.granted != Some(false);
+        if is_vote || message.kind == Kind::VoteRequest {
+            self.alarms.record(Invariant::OneVote, Outcome::Unknown);
+        } else if matches!(message.kind, Kind::Append | Kind::Heartbeat) {
+            self.alarms.record(Invariant::ElectionSafety, Outcome::Unknown);
+        }
     }
 
     /// Whether the declared quorums are too small for the nodes of a group.
@@ -350,7 +394,9 @@ impl Observer {
             let (state, _) = &self.groups[*self.index.get(&message.group)? as usize];
             state.leaders.get(&message.term?)?.seen.from
         };
-        self.quirks.has_follower_snapshots && message.kind == Kind::Snapshot && leader() != *from
+        !self.quirks.guarantees.only_leaders_send_snapshots
+            && message.kind == Kind::Snapshot
+            && leader() != *from
     }
 
     fn count(&mut self, seen: &Seen) {
@@ -380,7 +426,7 @@ impl Observer {
         if message.kind == Kind::PreVoteRequest {
             self.pre_vote(seen);
         }
-        let Some(term) = adopted_term(message) else { return };
+        let Some(term) = adopted_term(message) else { return self.skip(seen) };
         self.names.learn(message.from, seen.from);
         let Some(id) = self.group(message.group) else { return };
         let (state, logs) = &mut self.groups[id as usize];
@@ -391,7 +437,7 @@ impl Observer {
         if message.kind == Kind::VoteRequest {
             state.ask(message.from, term);
         }
-        let Some(voter) = state.voter(seen, place) else { return };
+        let Some(voter) = state.voter(seen, place) else { return self.skip(seen) };
         let Self { names, lives, alarms, .. } = self;
         let context = &mut Context { names, lives, alarms, quirks: self.quirks };
         let mut keep = SharedMessage { seen, arc: None };
@@ -401,7 +447,7 @@ impl Observer {
             moments[0] = Some(What::TermChange { group: state.group, term });
         }
         let exact =
-            !(self.quirks.append_response_has_entry_term && message.kind == Kind::AppendResponse);
+            self.quirks.guarantees.response_has_own_term || message.kind != Kind::AppendResponse;
         state.hold_terms(voter, place, term, exact, &mut keep, context);
         if matches!(message.kind, Kind::VoteRequest | Kind::Append) {
             logs.contents.add_replica(seen.from, context);
@@ -433,10 +479,10 @@ impl Observer {
                     }
                 } else if message.entries > 0 && !context.alarms.losses.has_term(group, term) {
                     let why = "the entries of a second leader in a term were not compared";
-                    context.alarms.leave_open(Invariant::LogMatching, why);
+                    context.alarms.doubt(Invariant::LogMatching, Outcome::Missing, why);
                 }
             }
-            _ => {}
+            _ => self.skip(seen),
         }
         for what in moments.into_iter().flatten() {
             self.moment(seen.at, what);
@@ -446,8 +492,8 @@ impl Observer {
     fn justify(&mut self, seen: &Seen) {
         let Self { names, lives, alarms, quirks, index, groups, conformance, .. } = self;
         let group = index.get(&seen.message.group).map(|id| &groups[*id as usize].0);
-        let has_old_votes =
-            quirks.vote_may_have_old_term() || group.is_some_and(|it| it.ballots.has_old_terms);
+        let has_old_votes = !quirks.guarantees.vote_has_new_term
+            || group.is_some_and(|it| it.ballots.has_old_terms);
         conformance.see(
             seen,
             has_old_votes,
@@ -473,7 +519,7 @@ impl Observer {
     /// restarted node sends before it learns the present term.
     fn pre_vote(&mut self, seen: &Seen) -> Option<()> {
         let asked = seen.message.term.filter(|term| *term > 0)?;
-        let term = asked - u64::from(self.quirks.pre_vote_has_next_term());
+        let term = asked - u64::from(self.quirks.guarantees.pre_vote_has_next_term);
         let place = self.lives.place(seen);
         let restarted = place.incarnation.filter(|it| *it > 0)?;
         let (state, _) = &mut self.groups[*self.index.get(&seen.message.group)? as usize];

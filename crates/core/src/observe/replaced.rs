@@ -6,11 +6,13 @@
 //! - a node votes twice in a term, or goes back to a lower term, with its restart in between;
 //! - any other alarm, if every node was restarted between its messages: that may be a new cluster.
 
+use super::Event;
+use super::account::Account;
 use super::alarm::{Alarm, Alarms, Invariant};
 use super::incarnations::Incarnations;
-use super::{Event, InvariantState};
 use crate::packet::NodeId;
 use crate::time::Nanos;
+use raftq_common::ledger::Outcome;
 use rustc_hash::FxHashMap;
 
 /// Limit of restarts that are kept for a node. Its messages prove nothing after as many
@@ -66,7 +68,7 @@ impl Replaced {
         }
         for mut alarm in alarms.list.split_off(from) {
             if self.explains(&alarm, lives) {
-                alarm.said += "; unless data was lost in a restart that raftq did not make";
+                alarm.said.push("; unless data was lost in a restart that raftq did not make");
                 self.excused.push(alarm);
             } else {
                 alarms.list.push(alarm);
@@ -86,18 +88,16 @@ impl Replaced {
         }
     }
 
-    /// The state of an invariant, given the one that the other alarms lead to.
-    pub(super) fn state(&self, invariant: Invariant, state: InvariantState) -> InvariantState {
+    /// Adds what these restarts leave undecided to the account of an invariant.
+    pub(super) fn add_to(&self, account: &mut Account, invariant: Invariant) {
         let has_skipped = self.has_skipped || self.ended.values().any(|(_, has_sent)| *has_sent);
-        match state {
-            InvariantState::Violated(_) => state,
-            _ if self.excused.iter().any(|alarm| alarm.invariant == invariant) => {
-                InvariantState::Open("violated, unless data was lost in a restart; see the warning")
-            }
-            InvariantState::Holds(_) if has_skipped && !self.is_announced => InvariantState::Open(
-                "messages from the address of a node that had ended were not judged",
-            ),
-            _ => state,
+        if has_skipped && !self.is_announced && account.ledger.passed > 0 {
+            let why = "messages from the address of a node that had ended were not judged";
+            account.doubt(Outcome::Missing, why);
+        }
+        for _ in self.excused.iter().filter(|alarm| alarm.invariant == invariant) {
+            let why = "violated, unless data was lost in a restart; see the warning";
+            account.doubt(Outcome::Suspect, why);
         }
     }
 }

@@ -5,6 +5,7 @@ use super::alarm::{Alarm, Invariant};
 use crate::packet::NodeId;
 use crate::time::Nanos;
 use crate::wire::{Balance, Group, Member};
+use raftq_common::ledger::Ledger;
 use rustc_hash::FxHashSet;
 
 /// Limit of moments on the timeline; more are counted.
@@ -123,6 +124,8 @@ pub struct Watched {
     pub rules_start: Nanos,
     /// Each invariant, in the order of [`Invariant::ALL`].
     pub invariants: Vec<(Invariant, InvariantState)>,
+    /// The outcomes from which those states follow, in the same order.
+    pub counts: Vec<Ledger>,
     /// Events that violate no invariant, but come close.
     pub warnings: Vec<Alarm>,
     /// Why the description of the protocol may be wrong, each as a sentence.

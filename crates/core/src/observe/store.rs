@@ -47,6 +47,10 @@ pub(super) struct Store {
     kept: VecDeque<(u32, Arc<Seen>)>,
     /// The memory that all of it takes.
     bytes: usize,
+    /// A lower limit than [`BYTES_MAX`].
+    pub(super) bytes_max: Option<usize>,
+    /// For each group, the highest index of a statement that was forgotten.
+    forgotten: FxHashMap<u32, u64>,
 }
 
 /// The memory that a message takes while it is kept.
@@ -64,6 +68,12 @@ impl Store {
     /// The statement of a term's leader about an index.
     pub(super) fn of_leader(&self, group: u32, index: u64, leader_term: u64) -> Option<&Fact> {
         self.at(group, index).iter().find(|fact| fact.leader_term == leader_term)
+    }
+
+    /// Whether a limit may have removed a statement about an index.
+    pub(super) fn may_have_forgotten(&self, group: u32, index: u64) -> bool {
+        self.forgotten.get(&group).is_some_and(|highest| index <= *highest)
+            || self.at(group, index).len() == FACTS_MAX
     }
 
     /// Adds a statement.
@@ -85,7 +95,7 @@ impl Store {
         // Most indexes have one statement, and few have many.
         facts.reserve_exact(1);
         facts.push(fact);
-        while self.bytes > BYTES_MAX {
+        while self.bytes > self.bytes_max.unwrap_or(BYTES_MAX) {
             self.forget_oldest();
         }
     }
@@ -107,7 +117,7 @@ impl Store {
 
     /// Forgets everything.
     pub(super) fn clear(&mut self) {
-        *self = Self::default();
+        *self = Self { bytes_max: self.bytes_max, ..Self::default() };
     }
 
     fn forget_oldest(&mut self) {
@@ -123,6 +133,8 @@ impl Store {
             else {
                 continue;
             };
+            let highest = self.forgotten.entry(group).or_default();
+            *highest = index.max(*highest);
             let facts = at.get_mut();
             let before = facts.len();
             facts.retain(|fact| !Arc::ptr_eq(&fact.seen, &seen));

@@ -20,15 +20,15 @@ impl Variation {
     pub(super) const fn hint(self, fits: bool, quirks: Quirks) -> &'static str {
         match self {
             _ if !fits || !quirks.is_described => "",
-            Self::Witnesses if !quirks.has_witnesses => {
+            Self::Witnesses if quirks.guarantees.all_get_content => {
                 "; raftq assumes that all nodes get the content of entries, unless the description \
                  has `quirks: [witnesses]`"
             }
-            Self::FollowerSnapshots if !quirks.has_follower_snapshots => {
+            Self::FollowerSnapshots if quirks.guarantees.only_leaders_send_snapshots => {
                 "; raftq assumes that only leaders send snapshots, unless the description has \
                  `quirks: [follower_snapshots]`"
             }
-            Self::AsyncStorage if !quirks.has_async_storage => {
+            Self::AsyncStorage if quirks.guarantees.stores_term_first => {
                 "; raftq assumes that a node stores its term before it sends in it, unless the \
                  description has `quirks: [async_storage]`"
             }

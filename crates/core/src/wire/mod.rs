@@ -16,6 +16,7 @@
 //! balance.rs    the bytes that are not accounted for
 //! fit.rs        which paths and values of a description were found
 //! protocol.rs   a decoder with its name and its quirks; invariants.rs: sets of invariants
+//! guarantees.rs what the checks may rely on; released.rs: in files that do not say
 //! message.rs    the common message type of all protocols
 //! recent.rs     the content of the latest entries, as evidence; format.rs: its format
 //! change.rs     the content of an entry that changes the members
@@ -35,6 +36,7 @@ mod format;
 mod framing;
 #[cfg(test)]
 mod framing_tests;
+mod guarantees;
 mod invariants;
 pub mod listener;
 pub mod message;
@@ -44,6 +46,7 @@ pub mod reader;
 #[cfg(test)]
 mod reader_tests;
 pub mod recent;
+pub(crate) mod released;
 pub mod stream;
 #[cfg(test)]
 mod stream_tests;
@@ -54,6 +57,7 @@ pub mod tls;
 pub use balance::{Balance, Cause, Unread};
 pub use coverage::Coverage;
 pub use decoder::{Connection, Decoder, Emit, Shared, Step, Way};
+pub use guarantees::Guarantees;
 pub use invariants::{Invariant, Invariants};
 pub use listener::Listener;
 pub use message::{Entry, Exchange, Group, Groups, Kind, Member, MemberChanges, Message, Position};

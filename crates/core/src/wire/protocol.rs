@@ -1,7 +1,8 @@
 //! A protocol as a value: its name, its decoder, and how it differs from the Raft paper.
 
 use super::decoder::{Connection, Decoder};
-use super::invariants::Invariants;
+use super::guarantees::Guarantees;
+use super::invariants::{Invariant, Invariants};
 use super::message::Group;
 use crate::membership::{Keeps, Quorums, TakesEffect};
 use raftq_common::number::is_zero;
@@ -20,7 +21,7 @@ pub struct Protocol {
     pub quirks: Quirks,
     /// The ports at which its systems usually listen.
     pub usual_ports: Option<UsualPorts>,
-    /// Its description as JSON, unless it is built in.
+    /// Its description as JSON, unless its name says everything.
     pub description: Option<&'static str>,
 }
 
@@ -50,17 +51,16 @@ impl Protocol {
 #[serde(default, deny_unknown_fields)]
 #[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
 pub struct Quirks {
+    /// What the checks may rely on.
+    pub guarantees: Guarantees,
     /// There are many Raft groups, which have names.
     pub named_groups: bool,
-    /// The response to an append has the term of its sender's last entry, which may be below the
-    /// sender's own term.
-    pub append_response_has_entry_term: bool,
     /// The responses of a new member may have the term 0.
     pub response_may_have_term_0: bool,
     /// `timeout_now` has no term.
     pub timeout_now_has_no_term: bool,
-    /// It comes from a description. A member that a message does not name is the one that last sent
-    /// from that node.
+    /// It comes from a description, which may be wrong or leave out names. So the observer compares
+    /// it with the messages before it relies on it.
     #[serde(skip_serializing_if = "is_zero")]
     pub is_described: bool,
     /// Messages do not name their senders, so each node is a member.
@@ -72,9 +72,6 @@ pub struct Quirks {
     /// The description allows connections with other protocols at the port of Raft.
     #[serde(skip_serializing_if = "is_zero")]
     pub has_other_connections: bool,
-    /// In a description, the index in the response to an append is the end of its sender's log.
-    #[serde(skip_serializing_if = "is_zero")]
-    pub has_last_index: bool,
     /// The hashes of entries show whether they may differ only in the order of a map.
     #[serde(skip_serializing_if = "is_zero")]
     pub hashes_show_order: bool,
@@ -96,21 +93,6 @@ pub struct Quirks {
     /// Groups with names such as `S-R3M-x` and `C-R3M-x` are in memory, as in NATS.
     #[serde(skip_serializing_if = "is_zero")]
     pub has_memory_groups: bool,
-    /// Some voters get entries without their content, and never stand for election.
-    #[serde(skip_serializing_if = "is_zero")]
-    pub has_witnesses: bool,
-    /// A follower may send a snapshot for its leader.
-    #[serde(skip_serializing_if = "is_zero")]
-    pub has_follower_snapshots: bool,
-    /// A node may ask for votes, and respond to heartbeats, before it has stored its term.
-    #[serde(skip_serializing_if = "is_zero")]
-    pub has_async_storage: bool,
-    /// A candidate may ask for votes before it has stored its own, which it counts only after that.
-    #[serde(skip_serializing_if = "is_zero")]
-    pub stores_own_vote_late: bool,
-    /// The description says that a pre-vote asks about the term after its sender's.
-    #[serde(skip_serializing_if = "is_zero")]
-    pub pre_votes_ask_ahead: bool,
     /// Followers fetch entries, as in KRaft. A fetch is a response to an append, with the last
     /// entry of its sender as `previous`. A heartbeat that refuses it orders a truncation.
     #[serde(skip_serializing_if = "is_zero")]
@@ -118,9 +100,12 @@ pub struct Quirks {
     /// The sizes of quorums, if they are not majorities.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub quorums: Option<Quorums>,
-    /// The invariants that are not checked.
+    /// The invariants that do not apply. Neither do those that build on them.
     #[serde(skip_serializing_if = "is_zero")]
     pub unchecked: Invariants,
+    /// The invariants that the user has switched off.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub switched_off: Invariants,
 }
 
 /// The default ports of a system.
@@ -133,17 +118,16 @@ pub struct UsualPorts {
 }
 
 impl Quirks {
-    /// As in the paper.
+    /// Without any quirk or guarantee.
     pub const NONE: Self = Self {
+        guarantees: Guarantees::NONE,
         named_groups: false,
-        append_response_has_entry_term: false,
         response_may_have_term_0: false,
         timeout_now_has_no_term: false,
         is_described: false,
         members_are_nodes: false,
         needs_first_bytes: false,
         has_other_connections: false,
-        has_last_index: false,
         hashes_show_order: false,
         hashes_show_unlisted: false,
         has_datagrams: false,
@@ -151,14 +135,10 @@ impl Quirks {
         shows_member_changes: false,
         configurations: None,
         has_memory_groups: false,
-        has_witnesses: false,
-        has_follower_snapshots: false,
-        has_async_storage: false,
-        stores_own_vote_late: false,
-        pre_votes_ask_ahead: false,
         followers_pull: false,
         quorums: None,
         unchecked: Invariants::NONE,
+        switched_off: Invariants::NONE,
     };
 
     /// What the members of a group keep across a restart.
@@ -175,51 +155,10 @@ impl Quirks {
         }
     }
 
-    /// Whether a granted vote may have the term that the voter had before. That is so in NATS,
-    /// which records identify by the terms of its responses to appends.
+    /// Whether an invariant applies, and is not switched off.
     #[must_use]
-    pub const fn vote_may_have_old_term(self) -> bool {
-        self.append_response_has_entry_term
-    }
-
-    /// Whether a node may stand in a term whose leader it has followed. In KRaft a pre-vote has the
-    /// present term, and a node that has voted for itself is a candidate again after a restart.
-    #[must_use]
-    pub const fn stands_in_present_term(self) -> bool {
-        self.followers_pull
-    }
-
-    /// Whether a pre-vote is known to have the term after its sender's, and not that term itself.
-    #[must_use]
-    pub const fn pre_vote_has_next_term(self) -> bool {
-        self.pre_votes_ask_ahead || !(self.is_described || self.stands_in_present_term())
-    }
-
-    /// Whether followers get missing entries by messages that are not appends, as in NATS.
-    #[must_use]
-    pub const fn hides_catch_up(self) -> bool {
-        self.append_response_has_entry_term
-    }
-
-    /// Whether each request gets one response on its connection, in order. That is so in
-    /// hashicorp/raft, which records identify by its `timeout_now`.
-    #[must_use]
-    pub const fn responds_in_order(self) -> bool {
-        self.timeout_now_has_no_term && !self.is_described
-    }
-
-    /// Whether the index in the response to an append is the end of its sender's log, before or
-    /// after that append. Otherwise an accepted append has the last index that matches.
-    #[must_use]
-    pub const fn index_is_last(self) -> bool {
-        self.has_last_index || self.responds_in_order()
-    }
-
-    /// Whether an append is refused only if it does not match, and with its own previous index.
-    /// That is so in the libraries of etcd and tikv.
-    #[must_use]
-    pub const fn refusal_names_previous(self) -> bool {
-        !self.is_described && !self.responds_in_order() && !self.hides_catch_up()
+    pub fn checks(self, invariant: Invariant) -> bool {
+        !self.unchecked.covers(invariant) && !self.switched_off.has(invariant.word())
     }
 }
 

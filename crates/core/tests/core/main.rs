@@ -8,6 +8,7 @@ mod equivalents;
 mod flows;
 mod impairments;
 mod lint;
+mod observe_simulated;
 mod packet_view;
 mod rules_by_messages;
 mod rules_fuzz;

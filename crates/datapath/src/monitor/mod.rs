@@ -22,7 +22,7 @@ pub use message_reader::{MessageReader, Passage};
 use raftq_common::clock;
 use raftq_common::time::Nanos;
 use raftq_core::observe::file::Header;
-use raftq_core::observe::{Event, Excerpts, Hide, Invariant, Observer, Seen, on_rules_clock};
+use raftq_core::observe::{Event, Excerpts, Hide, Invariant, Observer, Seen, Sentence};
 use raftq_core::packet::NodeId;
 use raftq_core::rules::Table;
 use raftq_core::wire::recent::{KeptEntry, PAIRS_MAX};
@@ -104,7 +104,7 @@ pub struct Watcher {
     has_event: Arc<AtomicBool>,
     thread: Option<JoinHandle<WatcherResults>>,
     births: RestartNotifier,
-    alarms: Receiver<(Invariant, String)>,
+    alarms: Receiver<(Invariant, Sentence)>,
     tally: Arc<Tally>,
     origin: Arc<TimeOrigin>,
 }
@@ -244,7 +244,7 @@ impl Watcher {
     #[must_use]
     pub fn alarm(&self) -> Option<(Invariant, String)> {
         let (invariant, said) = self.alarms.try_recv().ok()?;
-        Some((invariant, on_rules_clock(&said, self.origin.lead())))
+        Some((invariant, said.text(self.origin.lead())))
     }
 
     /// Waits until everything is checked. Call it when the loop has ended.
@@ -287,7 +287,7 @@ struct Watch {
     sink: Option<Sink>,
     /// Number of alarms that were reported so far.
     reported: usize,
-    sender: Sender<(Invariant, String)>,
+    sender: Sender<(Invariant, Sentence)>,
     writer: TallyWriter,
 }
 

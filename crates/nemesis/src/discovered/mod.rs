@@ -171,7 +171,11 @@ impl Found {
         // Messages between peers that use TLS cannot be read.
         let is_readable = !members.iter().any(|member| member.is_peer_tls);
         let written = table.and_then(|table| table.protocol);
-        let protocol = adapter.protocol().filter(|_| !by.is_empty()).or(written);
+        // A rule file may change what is checked in the adapter's protocol.
+        let is_other = |own: &Protocol| {
+            written.is_none_or(|written| written.name != own.name || written.description.is_none())
+        };
+        let protocol = adapter.protocol().filter(|own| !by.is_empty() && is_other(own)).or(written);
         let protocol = protocol.filter(|_| is_readable);
         let more_ports = listed::more_ports(adapter, &members);
         Ok(Self {

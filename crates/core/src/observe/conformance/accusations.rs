@@ -4,11 +4,12 @@
 
 use super::Judge;
 use super::bounds::Cluster;
-use super::checks::{self, Act, Charge, Check, Facts, Findings, Reads};
+use super::checks::{self, Act, Charge, Check, Facts, Judgement, Reads};
 use crate::observe::alarm::{ALARMS_MAX, Alarm, Context};
 use crate::observe::{Seen, alarm_text};
 use crate::time::Nanos;
-use crate::wire::{Invariants, Kind, Message, Quirks};
+use crate::wire::{Invariant, Kind, Message, Quirks};
+use raftq_common::ledger::Outcome;
 use std::sync::Arc;
 
 /// How long it may take to notice a gap, or a restart that raftq did not make.
@@ -23,8 +24,6 @@ const MATCHED_MIN: u8 = 5;
 
 const MEMBERS: &str = "violated, unless members were removed, which a description does not show; \
                        see the warning, and use `raftq run`";
-const UNSEEN: &str = "violated, unless a member agreed whose messages raftq does not see; see the \
-                      warning, and add that member to the cluster";
 const VOTES: &str = "violated, unless `granted` of `vote_answer` is wrong; see the warning";
 const APPENDS: &str = "violated, unless `granted` of `append_answer` is wrong; see the warning";
 
@@ -41,6 +40,8 @@ struct Accusation {
 #[expect(clippy::struct_excessive_bools, reason = "each is an observation of its own")]
 pub(super) struct Accusations {
     waiting: Vec<Accusation>,
+    /// For each invariant, how many a gap has discarded.
+    withdrawn: [u64; Invariant::ALL.len()],
     /// Whether the reader confirms what it has read. In older records only the end mark does.
     has_marks: bool,
     /// Whether such a record has a gap.
@@ -103,7 +104,7 @@ impl Accusations {
     /// Why an accusation proves nothing so far.
     fn doubt(&self, Accusation { check, charge, .. }: &Accusation) -> Option<&'static str> {
         Some(match check.reads {
-            _ if charge.needs_unseen => UNSEEN,
+            _ if charge.doubt.is_some() => return charge.doubt,
             _ if check.needs_members && self.has_unknown_members => MEMBERS,
             Reads::Votes | Reads::Both if !self.has_votes && !charge.is_unanswered => VOTES,
             Reads::Appends | Reads::Both if self.has_refusals && !self.has_acknowledgements => {
@@ -116,10 +117,10 @@ impl Accusations {
     /// The accusations that are in doubt, each with the reason.
     pub(super) fn doubtful(
         &self,
-        unchecked: Invariants,
+        quirks: Quirks,
     ) -> impl Iterator<Item = (Alarm, &'static str)> + '_ {
         let is_checked = move |one: &&Accusation| {
-            !unchecked.covers(one.check.invariant) && self.obstacle(one.check).is_none()
+            quirks.checks(one.check.invariant) && self.obstacle(one.check).is_none()
         };
         self.waiting.iter().filter(is_checked).filter_map(|one| {
             let evidence = one.charge.evidence.iter().map(|seen| Seen::clone(seen)).collect();
@@ -128,21 +129,32 @@ impl Accusations {
         })
     }
 
+    /// The number of accusations that are neither raised nor in doubt.
+    pub(super) fn unconfirmed(&self, invariant: Invariant) -> u64 {
+        let waiting = self.waiting.iter().filter(|one| one.check.invariant == invariant);
+        self.withdrawn[invariant as usize]
+            + waiting.filter(|one| self.doubt(one).is_none()).count() as u64
+    }
+
     /// Keeps a charge against a message, unless its violation is known.
     fn add(&mut self, check: &'static Check, mut charge: Charge, seen: &Arc<Seen>) {
-        let mut alike = self.waiting.iter().filter(|it| it.check.invariant == check.invariant);
+        let mut alike = self.waiting.iter().filter(|known| {
+            known.check.invariant == check.invariant && known.charge.doubt == charge.doubt
+        });
         if (alike.clone().count() as u64) < ALARMS_MAX
             && alike.all(|it| it.charge.key != charge.key)
         {
             charge.evidence.push(Arc::clone(seen));
-            charge.said += &alarm_text::group(seen.message.group);
-            charge.said += charge.hint;
+            charge.said.push(&alarm_text::group(seen.message.group));
+            charge.said.push(charge.hint);
             self.waiting.push(Accusation { check, charge, is_confirmed: false });
         }
     }
 
     pub(super) fn withdraw(&mut self) {
-        self.waiting.retain(|one| one.is_confirmed);
+        for one in self.waiting.extract_if(.., |one| !one.is_confirmed) {
+            self.withdrawn[one.check.invariant as usize] += 1;
+        }
         self.has_gap = true;
     }
 
@@ -181,10 +193,34 @@ impl Judge<'_, '_> {
         let Context { names, lives, quirks, .. } = *self.context;
         let facts = Facts { cluster, sent, requests, names, lives, quirks, damaged };
         for check in checks::ALL.iter().filter(|check| check.fits(quirks)) {
-            let mut found = Findings::default();
-            (check.run)(&facts, act, &mut found);
-            (0..found.tests).for_each(|_| self.context.alarms.made(check.invariant));
-            found.charges.into_iter().for_each(|it| self.accusations.add(check, it, &sent.seen));
+            let outcome = match (check.run)(&facts, act) {
+                Judgement::NotApplicable => continue,
+                Judgement::Passed => Outcome::Passed,
+                Judgement::Excused => Outcome::Excused,
+                Judgement::Unknown => Outcome::Unknown,
+                Judgement::Accused(charge) => {
+                    self.accusations.add(check, charge, &sent.seen);
+                    Outcome::Violated
+                }
+            };
+            let worst = &mut self.outcomes[check.invariant as usize];
+            if outcome == Outcome::Violated || matches!(worst, None | Some(Outcome::Passed)) {
+                *worst = Some(outcome);
+            }
+        }
+    }
+
+    /// Notes that an invariant is about this message. It is unknown unless a check has judged it.
+    pub(super) fn require(&mut self, invariant: Invariant) {
+        self.outcomes[invariant as usize].get_or_insert(Outcome::Unknown);
+    }
+
+    /// Records the outcomes of the message. An accusation counts once it is decided.
+    pub(super) fn record(&mut self) {
+        for (invariant, outcome) in Invariant::ALL.into_iter().zip(self.outcomes) {
+            if let Some(outcome) = outcome.filter(|outcome| *outcome != Outcome::Violated) {
+                self.context.alarms.record(invariant, outcome);
+            }
         }
     }
 }

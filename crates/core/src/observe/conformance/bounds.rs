@@ -5,6 +5,7 @@
 
 use super::Sent;
 use super::history::History;
+use super::repairs::Repair;
 use super::roster::{Members, Roster};
 use super::voters::{Nodes, Voters};
 use crate::observe::{NodeState, Seen};
@@ -50,6 +51,9 @@ pub(super) struct Node {
     entered: Option<Arc<Seen>>,
     /// What it has acknowledged last. That survives a restart.
     pub(super) stored: Option<Promise>,
+    /// What it may have acknowledged beyond that, in a response that does not show it.
+    pub(super) possible: Option<Promise>,
+    pub(super) repair: Repair,
     /// What it has shown of its log as a candidate or a leader. That need not be stored.
     pub(super) shown: Option<Promise>,
     /// When each other node has last responded to its pre-votes, at least a second apart.
@@ -129,6 +133,13 @@ pub(super) struct Progress {
     pub(super) end: u64,
     /// The same before it had left the leader's term.
     pub(super) timely_end: u64,
+    /// The end of the last request with entries that was delivered to it.
+    pub(super) latest_end: Option<u64>,
+    /// The highest previous index that was delivered to it: so far, and before its last promise.
+    pub(super) previous: u64,
+    pub(super) previous_at_promise: u64,
+    /// The highest index that a response has shown it to have.
+    pub(super) shown: u64,
     /// Whether the leader has ordered it to truncate its log, without sending entries.
     may_have_truncated: bool,
     /// Whether it may have got entries in a snapshot, or in another message that does not list
@@ -180,6 +191,15 @@ impl Leader {
     pub(super) fn holders(&self, index: u64) -> Nodes {
         let followers = self.followers.iter().filter(|(_, progress)| progress.copy() >= index);
         followers.fold(Nodes::only(self.node), |all, (node, _)| all.and(Nodes::only(*node)))
+    }
+
+    /// The number of nodes that have shown that they have an index, with the leader.
+    pub(super) fn shown_by(&self, index: u64) -> usize {
+        1 + self
+            .followers
+            .values()
+            .filter(|progress| progress.shown.min(progress.copy()) >= index)
+            .count()
     }
 
     /// The highest index that so many followers may have acknowledged.
@@ -302,6 +322,16 @@ impl Cluster {
         true
     }
 
+    /// Whether a node may have had a newer log than one with this last entry, before a term.
+    pub(super) fn may_be_newer(&self, node: NodeId, last: Position, before: u64) -> bool {
+        let mut leaders = self.leaders().filter(|(term, _)| (last.term..before).contains(term));
+        leaders.any(|(term, leader)| {
+            let has_more =
+                |progress: &Progress| progress.end > if term == last.term { last.index } else { 0 };
+            leader.node == node || leader.followers.get(&node).is_some_and(has_more)
+        })
+    }
+
     /// What is left of a promise. Each later leader that has reached the node may have removed the
     /// entries that it does not have itself, but no committed ones unless a node has lost its data.
     pub(super) fn kept(&self, node: NodeId, promise: &Promise, has_loss: bool) -> Position {
@@ -372,6 +402,7 @@ impl Cluster {
     }
 
     fn deliver_request(&mut self, sent: &Sent, term: u64, end: Option<u64>) {
+        self.nodes.entry(sent.to).or_default().repair.deliver(&sent.seen);
         let left = self.nodes.get(&sent.to).and_then(|it| it.state.term.zip(it.entered.clone()));
         let Some(progress) = self.progress(term, sent.to) else { return };
         if let Some((_, left)) = left.filter(|(later, _)| *later > term) {
@@ -381,8 +412,10 @@ impl Cluster {
         }
         let message = &sent.seen.message;
         progress.end = progress.end.max(end.unwrap_or(0));
+        progress.latest_end = end.filter(|_| message.entries > 0).or(progress.latest_end);
         match (message.kind, message.previous) {
             (Kind::Append | Kind::Heartbeat, Some(previous)) => {
+                progress.previous = progress.previous.max(previous.index);
                 progress.base.take_if(|(base, _)| previous.index < base.index);
                 progress.base.get_or_insert_with(|| (previous, Arc::clone(&sent.seen)));
             }

@@ -5,6 +5,7 @@ use super::checks::Act;
 use super::voters::{Nodes, rank};
 use super::{Judge, Sent, quorums};
 use crate::time::Nanos;
+use crate::wire::Invariant;
 use rustc_hash::FxHashMap;
 use std::sync::Arc;
 
@@ -64,6 +65,7 @@ pub(super) fn response(cluster: &mut Cluster, sent: &Sent, judge: &mut Judge<'_,
         return Credit::None;
     }
     let Some(term) = sent.term.filter(|_| !judge.has_old_votes) else {
+        judge.require(Invariant::VotesUpToDate);
         return Credit::Vote(None);
     };
     if let Some(Candidate { request, .. }) = cluster.candidate(term, sent.to)
@@ -71,6 +73,7 @@ pub(super) fn response(cluster: &mut Cluster, sent: &Sent, judge: &mut Judge<'_,
     {
         judge.check(cluster, Act::Votes { term, request, last });
     }
+    judge.require(Invariant::VotesUpToDate);
     Credit::Vote(Some(term))
 }
 
@@ -121,4 +124,5 @@ pub(super) fn lead(cluster: &mut Cluster, sent: &Sent, term: u64, judge: &mut Ju
     if is_watched {
         quorums::lead(cluster, term, judge);
     }
+    judge.require(Invariant::MajorityElects);
 }

@@ -3,22 +3,31 @@
 
 use super::bounds::{Cluster, Credit, Promise};
 use super::checks::Act;
+use super::repairs::{self, Repair};
 use super::{Judge, Sent};
 use crate::observe::Seen;
 use crate::observe::model::{Request, adopted_term};
-use crate::wire::{Kind, Position};
+use crate::wire::{Invariant, Kind, Position};
 use std::sync::Arc;
 
 /// A response to an append, a heartbeat or a snapshot.
 pub(super) fn response(cluster: &mut Cluster, sent: &Sent, judge: &mut Judge<'_, '_>) -> Credit {
     let (message, quirks, requests) = (&sent.seen.message, judge.context.quirks, judge.requests);
-    // In an unknown system, the index of a refusal may be a hint, or missing.
-    let may_be_hint = quirks.is_described && message.granted != Some(true);
-    if let Some(last) = message.index.filter(|_| quirks.index_is_last() && !may_be_hint) {
+    let guarantees = quirks.guarantees;
+    let is_last = match message.granted {
+        Some(true) => guarantees.index_is_last,
+        Some(false) => guarantees.refusal_has_last_index,
+        None => guarantees.index_is_last && guarantees.refusal_has_last_index,
+    };
+    if let Some(last) = message.index.filter(|_| is_last) {
         judge.check(cluster, Act::ShowsEnd(last));
     }
-    let Some(term) = term_answered(cluster, sent, judge) else { return Credit::None };
+    let Some(term) = term_answered(cluster, sent, judge) else {
+        judge.require(Invariant::AcceptsLeader);
+        return Credit::None;
+    };
     if message.granted == Some(false) {
+        repairs::refuse(cluster, sent, judge);
         refuse(cluster, sent, term, judge);
         let is_of_append = message.kind == Kind::AppendResponse;
         return if is_of_append { Credit::Refusal(term) } else { Credit::None };
@@ -26,7 +35,7 @@ pub(super) fn response(cluster: &mut Cluster, sent: &Sent, judge: &mut Judge<'_,
     let Some(delivered) = cluster.progress(term, sent.from).map(|it| it.end) else {
         return Credit::None;
     };
-    let matched = message.index.filter(|_| !quirks.index_is_last());
+    let matched = message.index.filter(|_| guarantees.index_is_match);
     // Some respond to an append that is behind their commit index with that index.
     let is_beyond = matched.is_some_and(|index| index > delivered);
     let is_trusted = !quirks.is_described || {
@@ -35,27 +44,61 @@ pub(super) fn response(cluster: &mut Cluster, sent: &Sent, judge: &mut Judge<'_,
         judge.accusations.note_index(is_new && matched == Some(delivered))
             && !cluster.has_other_indexes
     };
+    let has_no_entries =
+        message.kind == Kind::HeartbeatResponse && guarantees.heartbeats_acknowledge_nothing;
     if message.granted == Some(true) && matched != Some(0) {
-        judge.check(cluster, Act::Accepts { term });
-        let least = match matched {
-            Some(_) if is_beyond || !is_trusted => None,
-            Some(index) => Some(index),
-            // Many do not compare their log with an append that has no entries.
-            None => (requests.iter())
-                .map(|it| it.end.filter(|_| !quirks.is_described || has_content(it)))
-                .min()
-                .flatten(),
+        judge.check(cluster, Act::Accepts { term, matched: matched.filter(|_| is_trusted) });
+        let [least, most] = match matched {
+            Some(_) if is_beyond || cluster.has_other_indexes => [None; 2],
+            Some(_) => [matched.filter(|_| is_trusted), matched],
+            None if requests.is_empty() && has_no_entries => [None; 2],
+            None => requested(cluster, term, judge),
         };
         if let Some(index) = least.filter(|index| *index > 0 && sent.term == Some(term)) {
             acknowledge(cluster, sent, Position { index, term }, judge);
         }
+        if let Some(progress) = cluster.progress(term, sent.from) {
+            progress.shown = progress.shown.max(least.or(matched).unwrap_or(0));
+        }
+        if let Some(most) = most.filter(|_| most > least || sent.term != Some(term)) {
+            let index = message.index.filter(|_| is_last).unwrap_or(most).min(most).min(delivered);
+            may_acknowledge(cluster, sent, Position { index, term });
+            judge.require(Invariant::KeepsEntries);
+        }
+    } else if message.granted.is_none() && !has_no_entries {
+        judge.require(Invariant::KeepsEntries);
     }
-    if message.kind == Kind::HeartbeatResponse && !quirks.is_described {
+    if has_no_entries {
         return Credit::None;
     }
     let most = requests.iter().map(|it| it.end.unwrap_or(u64::MAX)).max();
     let matched = matched.filter(|_| is_trusted);
     Credit::Copy { term, index: [matched, most].into_iter().flatten().fold(delivered, u64::min) }
+}
+
+/// The lowest and the highest index that a response without a match index may acknowledge.
+fn requested(cluster: &mut Cluster, term: u64, judge: &Judge<'_, '_>) -> [Option<u64>; 2] {
+    if judge.requests.is_empty() {
+        return [
+            None,
+            cluster.progress(term, judge.sent.from).and_then(|progress| progress.latest_end),
+        ];
+    }
+    let compares_all = judge.context.quirks.guarantees.compares_empty_appends;
+    let ends = judge
+        .requests
+        .iter()
+        .map(|request| request.end.filter(|_| compares_all || has_content(request)));
+    [ends.clone().min().flatten(), ends.max().flatten()]
+}
+
+/// A follower may have confirmed the log of a term's leader up to an index.
+fn may_acknowledge(cluster: &mut Cluster, sent: &Sent, Position { index, term }: Position) {
+    if sent.term.is_none_or(|own| own == term) {
+        let promise =
+            Promise { entry: cluster.entry(term, index), term, seen: Arc::clone(&sent.seen) };
+        cluster.nodes.entry(sent.from).or_default().possible = Some(promise);
+    }
 }
 
 /// A fetch shows the last entry of its sender. It acknowledges that entry to the leader of its
@@ -88,7 +131,7 @@ fn term_answered(cluster: &Cluster, sent: &Sent, judge: &Judge<'_, '_>) -> Optio
     if let [only] = judge.requests {
         return adopted_term(&only.seen.message);
     }
-    if judge.context.quirks.has_follower_snapshots
+    if !judge.context.quirks.guarantees.only_leaders_send_snapshots
         && sent.term.is_some_and(|term| cluster.delegate(term, sent.from) == Some(sent.to))
     {
         return sent.term;
@@ -96,8 +139,7 @@ fn term_answered(cluster: &Cluster, sent: &Sent, judge: &Judge<'_, '_>) -> Optio
     let last = cluster.last_led(sent.to)?;
     let has_led = |term: &u64| cluster.leader(*term).is_some_and(|it| it.node == sent.to);
     let has_heard = cluster.leader(last)?.followers.get(&sent.from).is_some_and(|it| it.end > 0);
-    // An unknown system may set the term of a response before it adopts that of the request.
-    let may_be_old = judge.context.quirks.is_described && has_heard;
+    let may_be_old = !judge.context.quirks.guarantees.response_has_new_term && has_heard;
     Some(sent.term.filter(|term| has_led(term) && !may_be_old).unwrap_or(last))
 }
 
@@ -113,18 +155,23 @@ fn acknowledge(
     let entry = if is_snapshot { Position { index, term: 0 } } else { cluster.entry(term, index) };
     let promise = Promise { entry, term, seen: Arc::clone(&sent.seen) };
     let Some(progress) = cluster.progress(term, sent.from) else { return };
+    (progress.shown, progress.previous_at_promise) = (progress.shown.max(index), progress.previous);
     progress.snapshot = is_snapshot.then(|| promise.clone());
     let base = progress.base.clone().filter(|it| it.0.index <= index && !progress.has_unlisted);
     if let Some(base) = base.filter(|_| !std::mem::replace(&mut progress.has_accepted, true)) {
         judge.check(cluster, Act::AcceptsBehind { term, base: &base });
     }
-    let stored = &mut cluster.nodes.entry(sent.from).or_default().stored;
+    let node = cluster.nodes.entry(sent.from).or_default();
+    node.possible.take_if(|possible| (possible.term, possible.entry.index) <= (term, index));
     let life = |seen: &Seen| judge.context.lives.place(seen).life;
     let is_older = |known: &Promise| {
         (known.term, known.entry.index) < (term, index) || life(&known.seen) < life(&sent.seen)
     };
-    if stored.as_ref().is_none_or(is_older) {
-        *stored = Some(promise);
+    if node.stored.as_ref().is_none_or(is_older) {
+        node.stored = Some(promise);
+    }
+    if node.stored.as_ref().is_some_and(|known| known.entry.index <= index) {
+        node.repair = Repair::default();
     }
 }
 
@@ -132,11 +179,13 @@ fn acknowledge(
 /// full disk, for example.
 fn refuse(cluster: &mut Cluster, sent: &Sent, term: u64, judge: &mut Judge<'_, '_>) -> Option<()> {
     let quirks = judge.context.quirks;
+    // This may be the response to the request that an earlier one was taken to accept.
+    cluster.nodes.entry(sent.from).or_default().possible.take_if(|possible| possible.term == term);
     let index = sent.seen.message.index.filter(|it| *it > 0 && sent.term == Some(term))?;
-    if quirks.refusal_names_previous() {
+    if quirks.guarantees.refusal_names_previous {
         judge.check(cluster, Act::RefusesBehind { term, index });
     } else if let [request] = judge.requests
-        && quirks.index_is_last()
+        && quirks.guarantees.index_is_last
     {
         let progress = cluster.progress(term, sent.from)?;
         let previous = request.seen.message.previous.map(|previous| previous.index);

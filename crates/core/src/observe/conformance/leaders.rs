@@ -3,10 +3,10 @@
 use super::bounds::{Cluster, Credit, Promise};
 use super::checks::Act;
 use super::voters::may_be_unsent;
-use super::{Judge, Sent, directory_ids, elections, quorums};
+use super::{Judge, Sent, directory_ids, elections, quorums, repairs};
 use crate::observe::Seen;
 use crate::wire::change::Form;
-use crate::wire::{Entry, Kind, Position, Quirks};
+use crate::wire::{Entry, Invariant, Kind, Position, Quirks};
 use std::sync::Arc;
 
 /// A message of a leader, with the last index that it covers, and its entries.
@@ -20,7 +20,7 @@ pub(super) fn request(
     if message.kind == Kind::Snapshot && cluster.leader(term).is_none_or(|it| it.node != sent.from)
     {
         let credit = delegate(cluster, sent, term, end);
-        if judge.context.quirks.has_follower_snapshots {
+        if !judge.context.quirks.guarantees.only_leaders_send_snapshots {
             return credit.unwrap_or(Credit::None);
         }
     }
@@ -33,6 +33,7 @@ pub(super) fn request(
         return Credit::None;
     }
     retry(cluster, sent, term, judge);
+    repairs::request(cluster, sent, judge);
     if let (Kind::Append, Some(last)) = (message.kind, message.previous)
         && judge.context.quirks.followers_pull
     {
@@ -58,6 +59,7 @@ pub(super) fn request(
             raise_commit(cluster, sent, term, commit, judge);
             if commit > committed {
                 quorums::commit(cluster, term, commit, judge);
+                judge.require(Invariant::MajorityCommits);
             }
         }
     } else if shown.any(|at| at.term > term) {
@@ -133,7 +135,9 @@ fn raise_commit(
     cluster.voters.known = cluster.voters.known.and(voters);
     if has_counted_itself && !judge.accusations.has_unknown_members {
         let (entry, seen) = (cluster.entry(term, commit), Arc::clone(&sent.seen));
-        cluster.nodes.entry(sent.from).or_default().stored = Some(Promise { entry, term, seen });
+        let node = cluster.nodes.entry(sent.from).or_default();
+        (node.stored, node.repair) =
+            (Some(Promise { entry, term, seen }), repairs::Repair::default());
     }
 }
 
@@ -152,7 +156,8 @@ fn change_members(cluster: &mut Cluster, sent: &Sent, entry: Position, judge: &m
     };
     let before = leader.change.replace((entry.index, Arc::clone(&sent.seen)));
     let before = before.filter(|(index, earlier)| {
-        !(judge.context.quirks.followers_pull && has_same_voters(earlier, *index, &sent.seen))
+        judge.context.quirks.guarantees.configurations_differ
+            || !has_same_voters(earlier, *index, &sent.seen)
     });
     let commit = sent.seen.message.commit.map(|commit| commit.max(leader.commit));
     if let Some((before, commit)) = before.as_ref().zip(commit) {

@@ -6,6 +6,7 @@
 //! voters.rs       who is known to have a vote; directory_ids.rs: with which data directory
 //! history.rs      the configurations in a log; configuration.rs: one; roster.rs: their members
 //! elections.rs, leaders.rs, followers.rs, quorums.rs   how a message changes all those
+//! repairs.rs      how a leader repairs the log of a restarted follower
 //! checks/         the rules, in one list
 //! accusations.rs  they wait here until no message can be missing before them
 //! ```
@@ -29,6 +30,7 @@ mod followers;
 mod history;
 mod leaders;
 mod quorums;
+mod repairs;
 mod roster;
 mod voters;
 
@@ -40,6 +42,7 @@ use crate::time::Nanos;
 use crate::wire::{Group, Kind, Quirks, Way};
 use accusations::Accusations;
 use bounds::{Cluster, Credit, NODES_MAX};
+use raftq_common::ledger::Outcome;
 use rustc_hash::{FxHashMap, FxHashSet};
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -79,6 +82,8 @@ struct Judge<'j, 'c> {
     knows_members: bool,
     /// Nodes whose data a fault has changed.
     damaged: &'j FxHashSet<NodeId>,
+    /// For each invariant, the worst outcome of the message.
+    outcomes: [Option<Outcome>; Invariant::ALL.len()],
 }
 
 /// The model of all groups.
@@ -148,6 +153,9 @@ impl Conformance {
         match () {
             () if self.is_on_several_hosts => Some("the order between hosts is unknown"),
             () if quirks.has_program => Some("a decoder program keeps no order"),
+            () if !check.fits(quirks) && quirks.guarantees.catch_up_is_visible => {
+                Some("`response_has_own_term` is not guaranteed")
+            }
             () if !check.fits(quirks) => Some("followers catch up by other messages"),
             () if quirks.followers_pull && invariant == Invariant::LeaderReacts => {
                 Some("followers fetch, and refuse no append")
@@ -163,7 +171,12 @@ impl Conformance {
 
     /// The violations that may have another explanation, each with that.
     pub(super) fn doubtful(&self, quirks: Quirks) -> Vec<(Alarm, &'static str)> {
-        self.accusations.doubtful(quirks.unchecked).collect()
+        self.accusations.doubtful(quirks).collect()
+    }
+
+    /// The number of accusations before which a message may be missing.
+    pub(super) fn unconfirmed(&self, invariant: Invariant) -> u64 {
+        self.accusations.unconfirmed(invariant)
     }
 
     /// Receives a message.
@@ -175,14 +188,13 @@ impl Conformance {
         let is_node = |node: &NodeId| usize::from(node.0) < NODES_MAX;
         let ends = seen.from.filter(is_node).zip(seen.to.filter(is_node));
         if message.kind == Kind::Other {
-            // A description may call anything so, also a snapshot.
-            if let Some((from, to)) = ends.filter(|_| quirks.is_described) {
+            if let Some((from, to)) = ends.filter(|_| !quirks.guarantees.other_has_no_entries) {
                 self.clusters.values_mut().for_each(|it| it.sent_unknown(from, to));
             }
             return;
         }
         let is_of_election = matches!(message.kind, Kind::VoteRequest | Kind::VoteResponse);
-        if quirks.hides_catch_up() && !is_of_election && !message.kind.is_leaders() {
+        if !checks::can_read_responses(quirks) && !is_of_election && !message.kind.is_leaders() {
             return;
         }
         self.has_message = true;
@@ -227,6 +239,7 @@ impl Conformance {
                 .is_changing
                 .map_or(quirks.shows_member_changes || may_stay, |it| !it),
             damaged: &self.damaged,
+            outcomes: [None; Invariant::ALL.len()],
         };
         directory_ids::note(cluster, &sent);
         let credit = match message.kind {
@@ -243,6 +256,7 @@ impl Conformance {
             }
             _ => followers::response(cluster, &sent, judge),
         };
+        judge.record();
         let has_no_vote = matches!(credit, Credit::Vote(_) | Credit::Copy { .. })
             && directory_ids::is_other(cluster, &sent, context.lives);
         let credit = if has_no_vote { Credit::None } else { credit };

@@ -69,7 +69,7 @@ pub(in crate::observe) fn end_of(seen: &Seen, quirks: Quirks) -> Option<u64> {
     let previous = message.previous?.index;
     let last = seen.entries.last().filter(|_| seen.entries.len() == message.entries as usize);
     // In a log that begins at 0, the previous index 0 may stand for none.
-    let is_unsure = quirks.is_described && previous == 0 && message.entries > 0;
+    let is_unsure = !quirks.guarantees.log_begins_at_1 && previous == 0 && message.entries > 0;
     match (message.kind, last) {
         (Kind::Snapshot, _) => Some(previous),
         (_, Some(last)) => Some(last.at.index),
@@ -95,7 +95,8 @@ impl OpenRequests {
     /// The requests of which a response answers one, the oldest first. Empty if they are unknown.
     pub(in crate::observe) fn answer(&mut self, seen: &Seen, quirks: Quirks) -> Vec<Request> {
         let Message { exchange, granted, index, .. } = seen.message;
-        let needs_request = granted == Some(true) && (index.is_none() || quirks.index_is_last());
+        let needs_request =
+            granted == Some(true) && (index.is_none() || !quirks.guarantees.index_is_match);
         let own = exchange.map(|it| self.by_exchange.answer(seen, Some(it), quirks, needs_request));
         // Responses may have a stream of their own.
         let own = own.filter(|own| !own.is_empty() || is_call(exchange));
@@ -116,7 +117,8 @@ fn is_call(exchange: Option<Exchange>) -> bool {
 impl Counted {
     /// Whether all open requests are known. A call needs no earlier message for that.
     fn follows(&self, seen: &Seen, exchange: Option<Exchange>, quirks: Quirks) -> bool {
-        let counts = quirks.responds_in_order() || (quirks.is_described && !self.has_unasked);
+        let counts = quirks.guarantees.responds_in_order
+            || (quirks.guarantees.responds_on_connection && !self.has_unasked);
         is_call(exchange) || (counts && seen.opened.is_some_and(|opened| opened >= self.since))
     }
 
@@ -167,7 +169,7 @@ impl Counted {
             self.has_unasked |= self.follows(seen, None, quirks);
             return Vec::new();
         };
-        let requests: Vec<_> = if quirks.responds_in_order() {
+        let requests: Vec<_> = if quirks.guarantees.responds_in_order {
             open.requests.pop_front().into_iter().collect()
         } else {
             open.requests.iter().cloned().collect()
@@ -248,11 +250,11 @@ impl Pairing {
         let open = self.by_link.get_mut(&(message.group, seen.from?, seen.to?, message.kind))?;
         let fits = |Request { seen: request, end, .. }: &Request| match message.granted {
             _ if is_vote => request.message.term == message.term,
-            _ if quirks.index_is_last() || message.index.is_none() => false,
+            _ if !quirks.guarantees.index_is_match || message.index.is_none() => false,
             _ if adopted_term(&request.message) != adopted_term(message) => false,
             Some(false) => {
                 let previous = request.message.previous.map(|it| it.index);
-                quirks.refusal_names_previous() && previous == message.index
+                quirks.guarantees.refusal_names_previous && previous == message.index
             }
             _ => *end == message.index,
         };

@@ -80,7 +80,7 @@ proptest! {
             prop_oneof![0_u64..4, Just(u64::MAX), Just(u64::MAX - 1), any::<u64>()], 1..40),
         nodes in proptest::collection::vec(0_u16..200, 1..10),
     ) {
-        let mut observer = Observer::new();
+        let mut observer = Observer::new().with_quirks(super::STRICT);
         let mut numbers = numbers.into_iter().cycle();
         let mut nodes = nodes.into_iter().cycle();
         let mut next = || numbers.next().expect("endless");

@@ -25,7 +25,7 @@ fn script(rounds: &[(&str, &[u8])]) -> String {
 
 fn watch(effect: TakesEffect, script: &str) -> Observer {
     let quirks =
-        Quirks { shows_member_changes: true, configurations: Some(effect), ..Quirks::NONE };
+        Quirks { shows_member_changes: true, configurations: Some(effect), ..super::STRICT };
     watch_with(&format!("{script}; read").replace("; ", "\n"), quirks)
 }
 
@@ -33,7 +33,7 @@ fn watch(effect: TakesEffect, script: &str) -> Observer {
 fn alarms(effect: TakesEffect, script: &str) -> Vec<String> {
     let observer = watch(effect, script);
     let all = observer.alarms().iter().filter(|it| it.invariant.word().starts_with("majority"));
-    all.filter_map(|it| it.said.rsplit(" only ").next().map(String::from)).collect()
+    all.filter_map(|it| it.said.to_string().rsplit(" only ").next().map(String::from)).collect()
 }
 
 const NONE: [&str; 0] = [];

@@ -1,10 +1,10 @@
 //! The smallest message that is not justified, for each rule, and what makes it legal.
 
 use super::super::{Event, Invariant, InvariantState};
-use super::{healthy, violates, watch, watch_with};
+use super::{STRICT, described_quirks, healthy, violates, watch, watch_with};
+use crate::wire::Invariants;
 use crate::wire::fit::{Fit, State};
 use crate::wire::protocols::hashicorp;
-use crate::wire::{Invariants, Quirks};
 
 /// Seconds 1 to 7: n1 is elected by n2, which acknowledges entry 2. n3 has nothing.
 const ELECTED: &str = "members
@@ -149,7 +149,7 @@ fn only_a_stream_shows_the_order_in_which_messages_were_made() {
     // In hashicorp/raft, each request for a vote has its own thread.
     let late = after("n1>n3 append 2 at 3/2 + 4/2c; n1>n3 vote 2 last 1/1");
     let alarms = |quirks| watch_with(&late, quirks).alarms().len();
-    assert_eq!([Quirks::NONE, hashicorp::PROTOCOL.quirks].map(alarms), [1, 0]);
+    assert_eq!([STRICT, hashicorp::PROTOCOL.quirks].map(alarms), [1, 0]);
 }
 
 #[test]
@@ -207,8 +207,8 @@ fn members_change_one_at_a_time() {
 fn a_description_that_takes_refusals_for_the_opposite_accuses_no_node() {
     let script = ELECTED.replace("granted", "refused").replace("took", "declined")
         + "n2>n3 vote 3 last 3/2\n n3>n2 granted 3\n n1>n3 append 2 at 3/2\n n3>n1 took 2 3\n read";
-    let described = Quirks { is_described: true, ..Quirks::NONE };
-    let alarms = [Quirks::NONE, described].map(|it| watch_with(&script, it).alarms().len());
+    let described = described_quirks(false);
+    let alarms = [STRICT, described].map(|it| watch_with(&script, it).alarms().len());
     assert_eq!(alarms, [3, 0]);
 }
 
@@ -221,8 +221,6 @@ fn an_accusation_waits_until_no_message_can_be_missing() {
     assert_eq!(state, Some(InvariantState::Violated(1)));
 }
 
-const DESCRIBED: Quirks = Quirks { is_described: true, ..Quirks::NONE };
-
 #[test]
 fn with_a_description_a_missing_majority_is_violated_or_undecided() {
     let state = |first: &str, response: &str| {
@@ -230,7 +228,7 @@ fn with_a_description_a_missing_majority_is_violated_or_undecided() {
             "{first}; n1>n2 vote 2 last 1/1; n1>n3 vote 2 last 1/1; {response}; n1>n2 beat 2; \
              n3>n1 granted 2; read"
         );
-        let watched = watch_with(&script.replace("; ", "\n"), DESCRIBED).finish();
+        let watched = watch_with(&script.replace("; ", "\n"), described_quirks(false)).finish();
         (watched.invariants[Invariant::MajorityElects as usize].1, watched.warnings.len())
     };
     assert_eq!(state("members", ""), (InvariantState::Violated(1), 0));
@@ -247,7 +245,7 @@ fn with_a_description_a_missing_majority_is_violated_or_undecided() {
 fn a_later_gap_does_not_excuse_a_violation_that_is_in_doubt() {
     let script = "read; n1>n2 beat 1; n1>n2 vote 2 last 1/1; n1>n3 vote 2 last 1/1; n1>n2 beat 2; \
                   n3>n1 granted 2; read; replace n3; read";
-    let watched = watch_with(&script.replace("; ", "\n"), DESCRIBED).finish();
+    let watched = watch_with(&script.replace("; ", "\n"), described_quirks(false)).finish();
     let (_, state) = watched.invariants[Invariant::MajorityElects as usize];
     assert!(matches!(state, InvariantState::Open(why) if why.contains("members")), "{state:?}");
 }
@@ -257,7 +255,8 @@ fn responses_without_an_index_are_undecided_while_an_earlier_append_has_none() {
     let is_open = |appends: u64, response: &str, last: &str| {
         let both = |i| format!("n1>n2 append 2 at {i}/2 + {}/2c; {response}; ", i + 1);
         let script = after(&((3..3 + appends).map(both).collect::<String>() + last));
-        let state = watch_with(&script, DESCRIBED).finish().state_of(Invariant::KeepsEntries);
+        let state =
+            watch_with(&script, described_quirks(false)).finish().state_of(Invariant::KeepsEntries);
         matches!(state, Some(InvariantState::Open(why)) if why.contains("`id`"))
     };
     for appends in [40, 300] {
@@ -272,12 +271,13 @@ fn responses_without_an_index_are_undecided_while_an_earlier_append_has_none() {
 fn an_index_that_may_be_another_number_accuses_no_node() {
     let script = after("n2>n1 took 2 2; n1>n2 beat 2 commit 3");
     assert_eq!(watch(&script).alarms().len(), 1);
-    assert_eq!(watch_with(&script, DESCRIBED).alarms(), []);
+    assert_eq!(watch_with(&script, described_quirks(false)).alarms(), []);
 }
 
 #[test]
 fn a_call_that_was_not_read_may_explain_a_message() {
-    let mut observer = watch_with(&after("n1>n2 append 2 at 3/2 + 4/2c commit 4"), DESCRIBED);
+    let mut observer =
+        watch_with(&after("n1>n2 append 2 at 3/2 + 4/2c commit 4"), described_quirks(false));
     assert_eq!(observer.alarms().len(), 1);
     observer.see(&Event::Fit(Fit {
         subject: "`calls` does not have `/snapshot`".into(),

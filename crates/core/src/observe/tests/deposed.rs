@@ -2,7 +2,7 @@
 
 use super::super::{Invariant, InvariantState, Observer};
 use super::{events, healthy, names, violates, watch, watch_with};
-use crate::wire::{Quirks, protocols};
+use crate::wire::protocols;
 
 /// n1 led term 3, and follows n3, the leader of term 5, from 4 s on.
 const DEPOSED: &str = "
@@ -22,7 +22,7 @@ fn warned(script: &str) -> String {
     assert_eq!(observer.alarms(), &[], "{script}");
     let warnings = observer.finish().warnings;
     let [warning] = &warnings[..] else { panic!("one warning: {warnings:?}") };
-    warning.said.clone()
+    warning.said.to_string()
 }
 
 #[test]
@@ -50,14 +50,14 @@ fn its_successors_commit_index_shows_it_on_an_old_connection() {
     assert_eq!(watch(&format!("{late}\nn2>n1 took 3 9")).alarms().len(), 1);
     // It had an entry of its own there, so it may have committed that as a leader.
     let own = watch(&format!("{}\nn2>n1 took 3 1", late.replacen("+ 1/3", "+ 1/3 2/3", 1)));
-    assert!(own.alarms()[0].said.contains("had declared everything up to 2 committed"));
+    assert!(own.alarms()[0].said.to_string().contains("had declared everything up to 2 committed"));
 }
 
 #[test]
 fn only_the_last_index_shows_what_a_described_follower_may_commit() {
     let state = |has_last_index, index| {
         let late = format!("{DEPOSED}n1>n2 append 3 at 0/0 + 1/3 commit 2\nn2>n1 took 3 {index}");
-        let quirks = Quirks { is_described: true, has_last_index, ..Quirks::NONE };
+        let quirks = super::described_quirks(has_last_index);
         completeness(&watch_with(&late, quirks)).expect("a state")
     };
     assert_eq!(state(true, 9), InvariantState::Violated(1));

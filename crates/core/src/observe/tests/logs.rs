@@ -187,7 +187,7 @@ fn a_violation_after_a_wipe_says_so() {
         n3>n2 beat 4
         "
     ));
-    let said: Vec<&str> = observer.alarms().iter().map(|alarm| alarm.said.as_str()).collect();
+    let said: Vec<_> = observer.alarms().iter().map(|alarm| alarm.said.to_string()).collect();
     assert_eq!(said.len(), 1);
     assert!(said[0].ends_with("; a node had been started without its data"), "{said:?}");
 }

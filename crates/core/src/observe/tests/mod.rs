@@ -31,27 +31,34 @@ mod bounds;
 mod configurations;
 mod conformance;
 mod deposed;
+mod evidence;
 mod leaders;
 mod logs;
 mod losses;
 mod model;
-mod parts;
 mod record;
 mod replaced;
 mod scripts;
-mod sim;
-mod sim_members;
-mod sim_network;
-mod sim_receive;
-mod simulated;
 mod variations;
 
 use super::{Event, Invariant, Observer, Seen, file};
 use crate::packet::NodeId;
 use crate::time::Nanos;
 use crate::wire::change::{Change, Form, Suffrage, Tag};
+use crate::wire::protocols::etcd;
+use crate::wire::released::ReleasedQuirks;
 use crate::wire::{Entry, Exchange, Group, Kind, Member, Message, Position, Quirks, Way};
 use std::collections::HashMap;
+
+/// With the guarantees of etcd.
+const STRICT: Quirks = Quirks { guarantees: etcd::PROTOCOL.quirks.guarantees, ..Quirks::NONE };
+
+/// Those of a description that lists no guarantees.
+fn described_quirks(has_last_index: bool) -> Quirks {
+    let released =
+        ReleasedQuirks { is_described: true, has_last_index, ..ReleasedQuirks::default() };
+    Quirks { guarantees: released.guarantees(), is_described: true, ..Quirks::NONE }
+}
 
 /// The events of a script.
 fn events(script: &str) -> Vec<Event> {
@@ -62,7 +69,7 @@ fn events(script: &str) -> Vec<Event> {
 
 /// The observer after a script. Checks that the events and their text give the same results.
 fn watch(script: &str) -> Observer {
-    watch_with(script, Quirks::NONE)
+    watch_with(script, STRICT)
 }
 
 fn watch_with(script: &str, quirks: Quirks) -> Observer {
@@ -106,10 +113,10 @@ fn violates(script: &str, invariant: Invariant, seconds: &[u64], said: &str) {
         .iter()
         .map(|alarm| {
             let at: Vec<u64> = alarm.evidence.iter().map(|s| s.at.0 / 1_000_000_000).collect();
-            (alarm.invariant, at, alarm.said.as_str())
+            (alarm.invariant, at, alarm.said.to_string())
         })
         .collect();
-    assert_eq!(found, [(invariant, seconds.to_vec(), said)], "{script}");
+    assert_eq!(found, [(invariant, seconds.to_vec(), said.to_owned())], "{script}");
 }
 
 #[derive(Default)]

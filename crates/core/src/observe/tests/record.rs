@@ -109,7 +109,7 @@ fn lines_look_like_this() {
     for event in &others {
         text = text + "\n" + &line(event);
     }
-    assert!(text.starts_with(r#"{"raftq_wire":4,"protocol":"etcd","nodes":["n1","n2"]}"#));
+    assert!(text.starts_with(r#"{"raftq_wire":5,"protocol":"etcd","nodes":["n1","n2"]}"#));
     assert_eq!(read(&text).expect("readable").1, others);
 }
 
@@ -137,6 +137,6 @@ fn what_is_wrong_is_said_with_its_line() {
     assert_eq!(group, r#"line 3: group "a%4": % and two hexadecimal digits"#);
     let old = r#"{"raftq_wire":9,"protocol":"etcd","nodes":[]}"#;
     let version = read(old).expect_err("another version").to_string();
-    assert_eq!(version, "line 1: version 9; this raftq reads 1 to 4");
+    assert_eq!(version, "line 1: version 9; this raftq reads 1 to 5");
     assert!(read("").expect_err("no header").why.starts_with("not the header"));
 }

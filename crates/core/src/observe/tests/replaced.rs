@@ -26,7 +26,7 @@ fn what_a_loss_of_data_explains_is_undecided() {
     let asked = "n1>n3 vote 7 last 0/0\n n2>n3 vote 7 last 0/0\n";
     let across = format!("{asked} n3>n1 granted 7\n replace n3\n n3>n2 granted 7");
     assert!(is_open(&across, Invariant::OneVote));
-    assert!(watch(&across).finish().warnings[0].said.contains("voted twice in term 7"));
+    assert!(watch(&across).finish().warnings[0].said.to_string().contains("voted twice in term 7"));
     let within = format!("{asked} replace n3\n n3>n1 granted 7\n n3>n2 granted 7");
     assert_eq!(state(&within, Invariant::OneVote), InvariantState::Violated(1));
     assert!(is_open("n3>n1 alive 7\n replace n3\n n3>n1 alive 2", Invariant::TermsHold));

@@ -331,7 +331,7 @@ fn a_border_reported_late_moves_earlier_messages_to_the_new_process() {
     );
     // The end was reported only after a message of the new process.
     events.swap(1, 2);
-    let mut observer = Observer::new();
+    let mut observer = Observer::new().with_quirks(super::STRICT);
     for event in &events {
         observer.see(event);
     }
@@ -341,7 +341,7 @@ fn a_border_reported_late_moves_earlier_messages_to_the_new_process() {
 #[test]
 fn coverage_is_handed_on_with_its_share() {
     let coverage = Coverage { read_ns: 75, there_ns: 100, ..Coverage::default() };
-    let mut observer = Observer::new();
+    let mut observer = Observer::new().with_quirks(super::STRICT);
     observer.see(&Event::Missed { at: Nanos(1), messages: 3 });
     observer.see(&Event::Coverage(coverage));
     let watched = observer.finish();

@@ -5,9 +5,10 @@ use super::{watch, watch_with};
 use crate::wire::{Quirks, described, protocols};
 
 const DESCRIPTION: &str = "framing: json-lines
-kind: { field: type, values: { voted: vote_answer, add: append_entries } }
+kind: { field: type, values: { voted: vote_answer, add: append_entries, added: append_answer } }
 all: { term: term, from: from }
 vote_answer: { granted: ok }
+append_answer: { granted: ok, last_index: last }
 append_entries:
   previous: { index: at.0, term: at.1 }
   commit: commit
@@ -20,7 +21,7 @@ const ELECTED: &str = "members; n1>n2 vote 2 last 1/1; n1>n3 vote 2 last 1/1; n2
 
 fn observe(script: &str, declared: &str) -> Observer {
     let protocol = described::from_yaml(&format!("{DESCRIPTION}{declared}")).expect("it is valid");
-    let quirks = Quirks { hashes_show_order: false, has_last_index: true, ..protocol.quirks };
+    let quirks = Quirks { hashes_show_order: false, ..protocol.quirks };
     watch_with(&format!("{script}; read").replace("; ", "\n"), quirks)
 }
 
@@ -34,7 +35,11 @@ fn is_legal(script: &str, declared: &str, alarms: &[Invariant]) {
     let undeclared = observe(script, "");
     assert_eq!(violated(&undeclared), alarms);
     for alarm in undeclared.alarms() {
-        assert!(alarm.said.contains(&declared.replace(char::is_numeric, "N")), "{}", alarm.said);
+        assert!(
+            alarm.said.to_string().contains(&declared.replace(char::is_numeric, "N")),
+            "{}",
+            alarm.said
+        );
     }
     for (invariant, state) in observe(script, declared).finish().invariants {
         let is_fine = matches!(state, InvariantState::Holds(_) | InvariantState::NotMade(_));
@@ -47,7 +52,11 @@ fn is_legal(script: &str, declared: &str, alarms: &[Invariant]) {
 fn is_illegal(script: &str, declared: &str, invariant: Invariant) {
     for observer in [observe(script, ""), observe(script, declared)] {
         assert_eq!(violated(&observer), [invariant]);
-        assert!(!observer.alarms()[0].said.contains("assumes"), "{:?}", observer.alarms());
+        assert!(
+            !observer.alarms()[0].said.to_string().contains("assumes"),
+            "{:?}",
+            observer.alarms()
+        );
     }
 }
 
@@ -65,7 +74,7 @@ fn a_witness_gets_other_content_and_never_stands() {
 #[test]
 fn a_built_in_protocol_has_nothing_to_declare() {
     let observer = watch("n1>n2 append 2 at 1/1 + 2/2a\n n1>n3 append 2 at 1/1 + 2/2");
-    assert!(!observer.alarms()[0].said.contains("assumes"));
+    assert!(!observer.alarms()[0].said.to_string().contains("assumes"));
 }
 
 #[test]
@@ -134,7 +143,7 @@ fn an_alarm_about_a_pre_vote_names_what_it_assumes() {
         let script = format!("n2>n1 refused 3\nstart n2\nn2>n3 prevote {asked} last 2/2");
         let quirks = described::from_yaml(&description).expect("valid").quirks;
         let observer = watch_with(&script, quirks);
-        let text = &observer.alarms()[0].said;
+        let text = observer.alarms()[0].said.to_string();
         assert!(text.contains(term), "{text}");
         assert_eq!(text.contains("pre_vote_term"), names_key, "{text}");
     }

@@ -48,7 +48,7 @@ const TEXT_MAX: usize = 1 << 20;
 /// The `name` of the descriptions that raftq proposes.
 pub const PROPOSAL: &str = "proposal";
 
-static COMPILED: Mutex<Vec<(Protocol, &Description)>> = Mutex::new(Vec::new());
+static COMPILED: Mutex<Vec<(Protocol, Option<&Description>)>> = Mutex::new(Vec::new());
 
 /// A compiled description.
 #[derive(Debug)]
@@ -79,6 +79,12 @@ pub fn compile(description: &serde_json::Value) -> Result<Protocol, Vec<Mistake>
         let why = format!("raftq reads {DESCRIPTIONS_MAX} descriptions of at most 1 MiB each");
         return Err(vec![Mistake { path: Vec::new(), why }]);
     }
+    if description.get("extends").is_some() {
+        let extended = parse::extended(description)?;
+        let protocol = Protocol { description: Some(text.leak()), ..extended };
+        compiled.push((protocol, None));
+        return Ok(protocol);
+    }
     let description: &'static Description = Box::leak(Box::new(parse::description(description)?));
     let protocol = Protocol {
         name: &description.name,
@@ -88,7 +94,7 @@ pub fn compile(description: &serde_json::Value) -> Result<Protocol, Vec<Mistake>
             description.framing.decoder(connection, Mapper::new(description))
         })
     };
-    compiled.push((protocol, description));
+    compiled.push((protocol, Some(description)));
     Ok(protocol)
 }
 
@@ -98,7 +104,7 @@ pub fn with_program<E>(
     start: impl FnOnce(&[String]) -> Result<Arc<dyn Program>, E>,
 ) -> Result<Protocol, E> {
     let compiled = COMPILED.lock().unwrap_or_else(PoisonError::into_inner);
-    let found = compiled.iter().find(|it| it.0 == protocol).map(|it| it.1);
+    let found = compiled.iter().find(|it| it.0 == protocol).and_then(|known| known.1);
     let Some(description @ Description { framing: Framing::Program(words), .. }) = found else {
         return Ok(protocol);
     };

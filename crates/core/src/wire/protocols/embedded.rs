@@ -20,6 +20,7 @@ pub const PROTOCOL: Protocol = Protocol {
     name: "embedded",
     decoder: &|connection| Box::new(Embedded::new(connection)),
     quirks: Quirks {
+        guarantees: super::raftpb::GUARANTEES,
         shows_member_changes: true,
         configurations: Some(TakesEffect::Applied),
         ..Quirks::NONE

@@ -63,7 +63,8 @@ impl Protocol {
     /// endpoint.
     #[must_use]
     pub fn member_at(&self) -> Option<fn(Endpoint) -> Member> {
-        (*self == hashicorp::PROTOCOL).then_some(hashicorp::member_at)
+        (self.name == hashicorp::PROTOCOL.name && !self.quirks.is_described)
+            .then_some(hashicorp::member_at)
     }
 }
 

@@ -12,9 +12,36 @@
 use super::conf_change;
 use super::protobuf::{Broken, Fields, Value, varint};
 use crate::wire::format::Format;
+use crate::wire::guarantees::Guarantees;
 use crate::wire::message::{Entry, Group, Kind, Member, MemberChanges, Message, Position};
 use crate::wire::recent::RecentEntries;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+/// Those of the libraries of etcd and tikv. What etcd posts while a stream is down keeps no order:
+/// several threads race for pooled connections.
+pub(super) const GUARANTEES: Guarantees = Guarantees {
+    stores_term_first: true,
+    stores_own_vote_first: true,
+    stands_in_new_term: true,
+    pre_vote_has_next_term: true,
+    vote_has_new_term: true,
+    response_has_own_term: true,
+    response_has_new_term: true,
+    catch_up_is_visible: true,
+    other_has_no_entries: true,
+    only_leaders_send_snapshots: true,
+    all_get_content: true,
+    log_begins_at_1: true,
+    configurations_differ: true,
+    index_is_match: true,
+    index_limits_commit: true,
+    refusal_names_previous: true,
+    compares_empty_appends: true,
+    heartbeats_acknowledge_nothing: true,
+    requests_keep_order: true,
+    responses_keep_order: true,
+    ..Guarantees::NONE
+};
 
 /// Limit of entries whose hash is returned for one message; further ones are only counted.
 pub(crate) const ENTRIES_MAX: usize = 16_384;

@@ -2,8 +2,9 @@
 //! refusals.
 
 use super::super::bounds::{Leader, Progress};
-use super::{Act, Facts, Findings};
+use super::{Act, Charge, Facts, Judgement};
 use crate::observe::Seen;
+use crate::observe::alarm_text::{AT, Sentence};
 use crate::observe::variations::Variation;
 use std::sync::Arc;
 
@@ -15,16 +16,20 @@ pub(super) fn acknowledgements(leader: &Leader) -> impl Iterator<Item = &Arc<See
     leader.followers.values().filter_map(|it| Some(&it.acknowledged.as_ref()?.1))
 }
 
+/// The beginning of a template, with the time of the message.
 pub(super) fn commit_text(facts: &Facts<'_>, term: u64, commit: u64) -> String {
-    let (leader, at) = (facts.sender(), facts.time());
-    format!("{leader}, leader of term {term}, declared index {commit} committed at {at}")
+    format!("{}, leader of term {term}, declared index {commit} committed at {AT}", facts.sender())
 }
 
 /// A majority has acknowledged what a leader commits.
-pub(super) fn majority(facts: &Facts<'_>, act: Act<'_>, found: &mut Findings) {
-    let Act::Commits { term, voters, commit, reached, .. } = act else { return };
-    found.tests += 1;
-    let Some(leader) = facts.cluster.leader(term).filter(|_| reached < commit) else { return };
+pub(super) fn majority(facts: &Facts<'_>, act: Act<'_>) -> Judgement {
+    let Act::Commits { term, voters, commit, reached, .. } = act else {
+        return Judgement::NotApplicable;
+    };
+    let Some(leader) = facts.cluster.leader(term) else { return Judgement::Unknown };
+    if reached >= commit {
+        return Judgement::passed_if(leader.shown_by(commit) >= voters.copies_needed(facts.quirks));
+    }
     let others = voters.iter().filter(|node| *node != leader.node).map(|node| {
         match leader.followers.get(&node).map_or(0, Progress::copy) {
             0 => format!("{} nothing", facts.names.node(node)),
@@ -32,22 +37,25 @@ pub(super) fn majority(facts: &Facts<'_>, act: Act<'_>, found: &mut Findings) {
         }
     });
     let said = format!(
-        "{}, although no {} had acknowledged it in that term; of those that were asked for \
-         votes, {}",
+        "{}, although no {} had acknowledged it in that term; of those that were asked for votes, \
+         {}",
         commit_text(facts, term, commit),
         if facts.quirks.quorums.is_some() { "quorum" } else { "majority" },
         others.collect::<Vec<_>>().join(", "),
     );
+    let said = Sentence::new(said, &[facts.now()]);
     // Fewer copies are safe only if each election needs one of them.
     let is_safe = leader.copied_by(voters.count().saturating_sub(leader.votes.count())) >= commit;
-    found.accuse((term, 0), acknowledgements(leader), said).hint =
-        Variation::Quorums.hint(is_safe, facts.quirks);
+    let hint = Variation::Quorums.hint(is_safe, facts.quirks);
+    Judgement::Accused(Charge { hint, ..Charge::new((term, 0), acknowledgements(leader), said) })
 }
 
 /// That majority has an entry of the leader's own term.
-pub(super) fn own_term(facts: &Facts<'_>, act: Act<'_>, found: &mut Findings) {
-    let Act::Commits { term, voters, commit, start, reached } = act else { return };
-    let Some(leader) = facts.cluster.leader(term) else { return };
+pub(super) fn own_term(facts: &Facts<'_>, act: Act<'_>) -> Judgement {
+    let Act::Commits { term, voters, commit, start, reached } = act else {
+        return Judgement::NotApplicable;
+    };
+    let Some(leader) = facts.cluster.leader(term) else { return Judgement::NotApplicable };
     // No later leader can be without an entry that all nodes have.
     if (commit..=start).contains(&reached) && leader.copied_by(voters.count() - 1) < commit {
         let said = format!(
@@ -55,38 +63,45 @@ pub(super) fn own_term(facts: &Facts<'_>, act: Act<'_>, found: &mut Findings) {
              must not be counted",
             commit_text(facts, term, commit),
         );
-        found.accuse((term, 0), acknowledgements(leader), said);
+        let said = Sentence::new(said, &[facts.now()]);
+        Judgement::Accused(Charge::new((term, 0), acknowledgements(leader), said))
+    } else {
+        Judgement::NotApplicable
     }
 }
 
 /// A leader changes the members only when its last change is committed.
-pub(super) fn one_change(facts: &Facts<'_>, act: Act<'_>, found: &mut Findings) {
-    let Act::ChangesMembers { entry, before: (last, seen), commit } = act else { return };
-    found.tests += 1;
+pub(super) fn one_change(facts: &Facts<'_>, act: Act<'_>) -> Judgement {
+    let Act::ChangesMembers { entry, before: (last, seen), commit } = act else {
+        return Judgement::NotApplicable;
+    };
     if commit < *last {
         let said = format!(
-            "{}, leader of term {}, changed the members at index {} at {}, while its change at \
+            "{}, leader of term {}, changed the members at index {} at {AT}, while its change at \
              index {last} was not committed",
             facts.sender(),
             entry.term,
             entry.index,
-            facts.time(),
         );
-        found.accuse((entry.term, 0), [seen], said);
+        let said = Sentence::new(said, &[facts.now()]);
+        Judgement::Accused(Charge::new((entry.term, 0), [seen], said))
+    } else {
+        Judgement::Passed
     }
 }
 
 /// After a refusal a leader goes back in its log, and after one in a later term it steps down.
-pub(super) fn reacts(facts: &Facts<'_>, act: Act<'_>, found: &mut Findings) {
-    let Act::Retries { term, refusal, first, times } = act else { return };
-    found.tests += 1;
-    let Some(previous) = first.message.previous.filter(|_| times == REPEATS_MAX) else { return };
+pub(super) fn reacts(facts: &Facts<'_>, act: Act<'_>) -> Judgement {
+    let Act::Retries { term, refusal, first, times } = act else { return Judgement::NotApplicable };
+    let Some(previous) = first.message.previous.filter(|_| times == REPEATS_MAX) else {
+        return Judgement::passed_if(times == 1);
+    };
     let (leader, follower) = (facts.sender(), facts.receiver());
-    let (from, to) = (facts.names.time(first.at), facts.time());
     let what = match refusal.message.term.filter(|later| *later > term) {
         Some(later) => format!("appends, although {follower} refused each in term {later}"),
         None => format!("appends behind index {}, which {follower} refused", previous.index),
     };
-    let said = format!("{leader}, leader of term {term}, sent from {from} to {to} {times} {what}");
-    found.accuse((term, facts.sent.to.0.into()), [first, refusal], said);
+    let said = format!("{leader}, leader of term {term}, sent from {AT} to {AT} {times} {what}");
+    let said = Sentence::new(said, &[first.at, facts.now()]);
+    Judgement::Accused(Charge::new((term, facts.sent.to.0.into()), [first, refusal], said))
 }

@@ -1,33 +1,60 @@
 //! The rule that a log keeps what its node has promised, and the ways in which a node shows it.
 
 use super::super::bounds::{Leader, Promise};
-use super::{Act, Facts, Findings};
+use super::super::repairs::Repair;
+use super::{Act, Charge, Facts, Judgement};
 use crate::observe::Seen;
-use crate::observe::alarm_text::Names;
-use crate::wire::{Kind, Message, Position, Quirks};
+use crate::observe::alarm_text::{AT, Names, Sentence};
+use crate::packet::NodeId;
+use crate::wire::{Guarantees, Kind, Message, Position};
+use std::sync::Arc;
 
 /// So often a follower may refuse what follows a snapshot that it has just accepted.
 const SNAPSHOTS_MAX: u32 = 3;
 
-/// The promises that bind the sender of a message, each with what is left of it.
-pub(super) fn promises<'f>(facts: &Facts<'f>) -> impl Iterator<Item = (&'f Promise, Position)> {
-    let Facts { cluster, sent, lives, .. } = *facts;
-    let life = |seen: &Seen| lives.place(seen).life;
-    let node = cluster.nodes.get(&sent.from).filter(|_| !facts.is_damaged());
-    let stored = node.and_then(|node| node.stored.as_ref());
-    let stored = stored.filter(|it| life(&it.seen).is_some_and(|it| Some(it) == life(&sent.seen)));
-    let shown = node.and_then(|node| node.shown.as_ref());
-    let shown = shown.filter(|it| lives.is_same_process(&it.seen, &sent.seen));
-    let has_loss = lives.any_wiped() || !facts.damaged.is_empty();
-    let with_rest = move |it| (it, cluster.kept(sent.from, it, has_loss));
-    stored.into_iter().chain(shown).map(with_rest).filter(|it| it.1.index > 0)
+const UNPAIRED: &str = "violated, unless a response acknowledged less than it seems to; see the \
+                        warning, and check that the description has `id` or `match_index`";
+const UNORDERED: &str = "violated, unless the node refused an older append; see the warning";
+const REPAIRED: &str = "violated, unless the leader sent those entries again for another reason; \
+                        see the warning, and what the node logged at its restart";
+
+/// A promise that binds a node.
+pub(super) struct Binding<'f> {
+    pub(super) promise: &'f Promise,
+    /// What is left of it.
+    pub(super) kept: Position,
+    /// Why the node may not have made it.
+    pub(super) doubt: Option<&'static str>,
 }
 
-/// What a node has promised, as the beginning of a sentence.
+/// The promises that bind the sender or the receiver of a message.
+pub(super) fn promises<'f>(facts: &Facts<'f>, node: NodeId) -> impl Iterator<Item = Binding<'f>> {
+    let Facts { cluster, sent, lives, .. } = *facts;
+    let now = lives.place_at(Some(node), &sent.seen);
+    let has_data =
+        move |promise: &&Promise| now.life.is_some() && lives.place(&promise.seen).life == now.life;
+    let is_running =
+        move |promise: &&Promise| now.incarnation.is_some() && lives.place(&promise.seen) == now;
+    let known = cluster.nodes.get(&node).filter(|_| !facts.damaged.contains(&node));
+    let all = known.into_iter().flat_map(move |known| {
+        [
+            (known.stored.as_ref().filter(has_data), None),
+            (known.shown.as_ref().filter(is_running), None),
+            (known.possible.as_ref().filter(has_data), Some(UNPAIRED)),
+        ]
+    });
+    let has_loss = lives.any_wiped() || !facts.damaged.is_empty();
+    all.filter_map(move |(promise, doubt)| {
+        let kept = cluster.kept(node, promise?, has_loss);
+        (kept.index > 0).then_some(Binding { promise: promise?, kept, doubt })
+    })
+}
+
+/// What a node has promised, as the beginning of a template with the time of the promise.
 pub(super) fn promise_text(names: &Names, promise: &Promise, kept: Position) -> String {
-    let (node, at) = (names.sender(&promise.seen), names.time(promise.seen.at));
+    let node = names.sender(&promise.seen);
     let verb = if promise.seen.message.kind.is_response() { "acknowledged" } else { "had" };
-    format!("{node} {verb} index {} at {at}", entry_text(kept))
+    format!("{node} {verb} index {} at {AT}", entry_text(kept))
 }
 
 pub(super) fn entry_text(Position { index, term }: Position) -> String {
@@ -35,59 +62,67 @@ pub(super) fn entry_text(Position { index, term }: Position) -> String {
 }
 
 /// What a node has acknowledged stays in its log.
-pub(super) fn keeps_entries(facts: &Facts<'_>, act: Act<'_>, found: &mut Findings) {
+pub(super) fn keeps_entries(facts: &Facts<'_>, act: Act<'_>) -> Judgement {
     match act {
-        Act::Stands => {
-            if let Some(last) = facts.sent.seen.message.previous {
-                shows_last(facts, "stood for election", last, found);
-            }
+        Act::Stands => match facts.sent.seen.message.previous {
+            Some(last) => shows_last(facts, "stood for election", last),
+            None => Judgement::Unknown,
+        },
+        Act::GoesBack { term, index, refusal, repair } => {
+            goes_back(facts, term, index, refusal, repair)
         }
-        Act::Fetches(last) => shows_last(facts, "fetched", last, found),
+        Act::Fetches(last) => shows_last(facts, "fetched", last),
         Act::ShowsEnd(last) => {
             let what = || format!("responded with a log that ends at {last}");
-            compare(facts, |kept, _| last < kept.index, what, found);
+            compare(facts, |kept, _| last < kept.index, what, false)
         }
-        Act::RefusesBehind { term, index } => refuses(facts, term, index, found),
+        Act::RefusesBehind { term, index } => refuses(facts, term, index),
         Act::RefusesAfterSnapshot { term, snapshot, times: SNAPSHOTS_MAX } => {
             let said = format!(
                 "{} accepted a snapshot up to index {} {SNAPSHOTS_MAX} times, and each time \
-                 refused the append behind it, last at {}",
+                 refused the append behind it, last at {AT}",
                 facts.sender(),
                 snapshot.entry.index,
-                facts.time(),
             );
+            let said = Sentence::new(said, &[facts.now()]);
             let requests = facts.requests.iter().map(|request| &request.seen);
-            found.accuse(facts.key(term), [&snapshot.seen].into_iter().chain(requests), said);
+            Judgement::Accused(Charge::new(
+                facts.key(term),
+                [&snapshot.seen].into_iter().chain(requests),
+                said,
+            ))
         }
-        _ => {}
+        _ => Judgement::NotApplicable,
     }
 }
 
 /// A node shows the last entry of its log.
-fn shows_last(facts: &Facts<'_>, verb: &str, last: Position, found: &mut Findings) {
+fn shows_last(facts: &Facts<'_>, verb: &str, last: Position) -> Judgement {
     // An entry of a later term shows a leader that may have removed others.
     let is_shorter = |kept: Position, promise: &Promise| {
         last.term < kept.term || (last.index < kept.index && last.term <= promise.term)
     };
     let what = || format!("{verb} with a log that ends at {}", entry_text(last));
-    compare(facts, is_shorter, what, found);
+    let compared = compare(facts, is_shorter, what, false);
     let elected = facts.cluster.leader(last.term).and_then(|leader| {
         Some((leader.elected_with?, facts.cluster.candidate(last.term, leader.node)?))
     });
     if let Some((start, leader)) = elected.filter(|it| it.0.term > 0 && last.index <= it.0.index) {
         let said = format!(
-            "{} {} at {}, although the entries of that term begin after index {}",
+            "{} {} at {AT}, although the entries of that term begin after index {}",
             facts.sender(),
             what(),
-            facts.time(),
             start.index,
         );
-        found.accuse(facts.key(last.term), [&leader.request], said);
+        let said = Sentence::new(said, &[facts.now()]);
+        let charge = Charge::new(facts.key(last.term), [&leader.request], said);
+        return Judgement::worst([compared, Judgement::Accused(charge)].into_iter());
     }
+    compared
 }
 
 /// A follower does not refuse an append behind an entry that it has acknowledged.
-fn refuses(facts: &Facts<'_>, term: u64, index: u64, found: &mut Findings) {
+fn refuses(facts: &Facts<'_>, term: u64, index: u64) -> Judgement {
     let Facts { cluster, sent, .. } = facts;
     let is_outdated = |leader: &Leader| {
         let progress = leader.followers.get(&sent.from).filter(|_| leader.node == sent.to);
@@ -95,32 +130,90 @@ fn refuses(facts: &Facts<'_>, term: u64, index: u64, found: &mut Findings) {
     };
     // It may refuse an append from an earlier term of the same node.
     if term <= cluster.unwatched || cluster.leaders().any(|(_, leader)| is_outdated(leader)) {
-        return;
+        return Judgement::Unknown;
     }
     let what = || format!("refused an append of the same leader behind index {index}");
     let is_lost = |kept: Position, promise: &Promise| {
         promise.term == term && promise.seen.message.kind.is_response() && index <= kept.index
     };
-    compare(facts, is_lost, what, found);
+    let progress = cluster.leader(term).and_then(|leader| leader.followers.get(&sent.from));
+    let is_of_later_append = progress.is_some_and(|progress| {
+        (progress.previous_at_promise.saturating_add(1)..=progress.previous).contains(&index)
+    });
+    compare(facts, is_lost, what, is_of_later_append)
 }
 
-/// Compares a message with the earlier promises of its sender. `what` has the message in words.
+/// A leader has no reason to send a restarted follower what that has acknowledged.
+fn goes_back(
+    facts: &Facts<'_>,
+    term: u64,
+    index: u64,
+    refusal: &Arc<Seen>,
+    repair: &Repair,
+) -> Judgement {
+    let Facts { cluster, sent, lives, .. } = facts;
+    let stored = promises(facts, sent.to).find(|bound| bound.doubt.is_none());
+    let Some(Binding { promise, kept, .. }) = stored.filter(|bound| index < bound.kept.index)
+    else {
+        return Judgement::NotApplicable;
+    };
+    let promised_by = lives.place(&promise.seen).incarnation;
+    let is_call = repair.requests.iter().any(|request| request.flow == refusal.flow);
+    let may_be_refused = |request: &&Arc<Seen>| {
+        let receiver = lives.place_at(request.to, request).incarnation;
+        let Message { kind, previous, .. } = request.message;
+        let is_beyond = previous.map_or(kind != Kind::Heartbeat, |at| at.index > kept.index);
+        (receiver > promised_by || (receiver.is_none() && !is_call))
+            && (is_beyond || request.message.term != Some(term))
+    };
+    let has_refused_own =
+        repair.refusals > repair.forgotten + repair.requests.iter().filter(may_be_refused).count();
+    // Within one term there is no conflict, so the first step back goes to the end of the log.
+    // Later ones may go too far, if each refusal of a pipeline causes one.
+    let Guarantees { refusal_has_last_index, refusal_names_previous, .. } = facts.quirks.guarantees;
+    let progress = cluster.leader(term).and_then(|leader| leader.followers.get(&sent.to));
+    let follows_hint = !(repair.has_gone_back || refusal_has_last_index || refusal_names_previous)
+        && promise.term == term
+        && progress.is_some_and(|progress| index < progress.copy());
+    if refusal.message.term > Some(term) || !(has_refused_own || follows_hint) {
+        return Judgement::Unknown;
+    }
+    let said = format!(
+        "{}, and at {AT}, after a restart, refused an append; {} then went back to index {index}",
+        promise_text(facts.names, promise, kept),
+        facts.sender(),
+    );
+    let said = Sentence::new(said, &[promise.seen.at, refusal.at]);
+    let charge = Charge::new((sent.to.0.into(), promise.term), [&promise.seen, refusal], said);
+    Judgement::Accused(Charge { doubt: Some(REPAIRED), ..charge })
+}
+
+/// Compares a message with the promises of its sender. `what` has the message in words. One that
+/// `seems_later` than the promises is a suspect even if nothing proves that order.
 fn compare(
     facts: &Facts<'_>,
     is_lost: impl Fn(Position, &Promise) -> bool,
     what: impl Fn() -> String,
-    found: &mut Findings,
-) {
-    for (promise, kept) in promises(facts).filter(|(promise, _)| is_before(promise, facts)) {
-        found.tests += 1;
-        if is_lost(kept, promise) {
-            let is_same = facts.lives.is_same_process(&promise.seen, &facts.sent.seen);
-            let restart = if is_same { "" } else { ", after a restart," };
-            let (promised, at) = (promise_text(facts.names, promise, kept), facts.time());
-            let said = format!("{promised}, and at {at}{restart} {}", what());
-            found.accuse(facts.key(promise.term), [&promise.seen], said);
-        }
-    }
+    seems_later: bool,
+) -> Judgement {
+    Judgement::worst(promises(facts, facts.sent.from).map(|Binding { promise, kept, doubt }| {
+        let doubt = match (is_lost(kept, promise), is_before(promise, facts)) {
+            (false, true) => return Judgement::Passed,
+            (false, false) => return Judgement::NotApplicable,
+            (true, true) => doubt,
+            (true, false) if seems_later && doubt.is_none() => Some(UNORDERED),
+            (true, false) => return Judgement::Unknown,
+        };
+        let is_same = facts.lives.is_same_process(&promise.seen, &facts.sent.seen);
+        let restart = if is_same { "" } else { ", after a restart," };
+        let promised = promise_text(facts.names, promise, kept);
+        let said = format!("{promised}, and at {AT}{restart} {}", what());
+        let said = Sentence::new(said, &[promise.seen.at, facts.now()]);
+        Judgement::Accused(Charge {
+            doubt,
+            ..Charge::new(facts.key(promise.term), [&promise.seen], said)
+        })
+    }))
 }
 
 /// Whether a promise was made before a message was, and not only seen before it.
@@ -139,14 +232,14 @@ fn is_before(promise: &Promise, facts: &Facts<'_>) -> bool {
         || answered.is_some_and(|since| then.at < *since)
         || before.zip(after).is_some_and(|(before, after)| before < after)
         || facts.requests.first().is_some_and(|request| then.at < request.seen.at)
-        || (keeps_order(&now.message, facts.quirks) && (then.flow, then.way) == (now.flow, now.way))
+        || ([then, now].iter().all(|seen| keeps_order(&seen.message, facts.quirks.guarantees))
+            && (then.flow, then.way) == (now.flow, now.way))
 }
 
-/// Whether the order on its connection shows when a message was created. It does not for etcd's
-/// posts and hashicorp/raft's requests: several threads create them, and then race for pooled
-/// connections. KRaft sends from one thread. A described system may use any number.
-fn keeps_order(message: &Message, quirks: Quirks) -> bool {
-    let is_call =
-        message.exchange.is_some() || (quirks.responds_in_order() && !message.kind.is_response());
-    !quirks.is_described && (quirks.followers_pull || !is_call)
+/// Whether the order on its connection shows when a message was created.
+fn keeps_order(message: &Message, guarantees: Guarantees) -> bool {
+    let Guarantees { requests_keep_order, responses_keep_order, calls_keep_order, .. } = guarantees;
+    let of_kind =
+        if message.kind.is_response() { responses_keep_order } else { requests_keep_order };
+    of_kind && (calls_keep_order || message.exchange.is_none())
 }

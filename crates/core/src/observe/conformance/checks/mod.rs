@@ -1,7 +1,7 @@
 //! The rules that a message has to follow, each as one value in [`ALL`].
 //!
 //! The model turns a message into what its sender does with it, an [`Act`]. A check only reads the
-//! model, and ignores the acts that are not its subject.
+//! model, and returns a [`Judgement`] for each act.
 
 mod elections;
 mod followers;
@@ -11,14 +11,16 @@ mod quorums;
 
 use super::Sent;
 use super::bounds::{Cluster, Promise};
+use super::repairs::Repair;
 use super::voters::Nodes;
 use crate::membership::Membership;
 use crate::observe::alarm::Key;
-use crate::observe::alarm_text::Names;
+use crate::observe::alarm_text::{Names, Sentence};
 use crate::observe::incarnations::Incarnations;
 use crate::observe::model::Request;
 use crate::observe::{Invariant, Seen};
 use crate::packet::NodeId;
+use crate::time::Nanos;
 use crate::wire::{Position, Quirks};
 use rustc_hash::FxHashSet;
 use std::sync::Arc;
@@ -47,7 +49,7 @@ pub(super) struct Check {
     pub(super) reads: Reads,
     /// Whether it holds only while the members are known.
     pub(super) needs_members: bool,
-    pub(super) run: fn(&Facts<'_>, Act<'_>, &mut Findings),
+    pub(super) run: fn(&Facts<'_>, Act<'_>) -> Judgement,
 }
 
 /// Kinds of responses.
@@ -62,7 +64,7 @@ impl Check {
     const fn new(
         invariant: Invariant,
         reads: Reads,
-        run: fn(&Facts<'_>, Act<'_>, &mut Findings),
+        run: fn(&Facts<'_>, Act<'_>) -> Judgement,
     ) -> Self {
         Self { invariant, reads, needs_members: false, run }
     }
@@ -73,8 +75,13 @@ impl Check {
 
     /// Whether it can be made in a protocol.
     pub(super) fn fits(&self, quirks: Quirks) -> bool {
-        self.reads == Reads::Votes || !quirks.hides_catch_up()
+        self.reads == Reads::Votes || can_read_responses(quirks)
     }
+}
+
+/// Whether the responses of followers show what they have accepted, and from which leader.
+pub(super) const fn can_read_responses(quirks: Quirks) -> bool {
+    quirks.guarantees.catch_up_is_visible && quirks.guarantees.response_has_own_term
 }
 
 /// What a node does with a message. Each term is that of a leader, or of a candidate.
@@ -103,8 +110,10 @@ pub(super) enum Act<'a> {
     Fetches(Position),
     /// As the leader, it continues a log that has this last entry.
     AcceptsFetch { term: u64, last: Position },
-    /// It accepts a request.
-    Accepts { term: u64 },
+    /// It continues behind an earlier index, after a refusal of a restarted follower.
+    GoesBack { term: u64, index: u64, refusal: &'a Arc<Seen>, repair: &'a Repair },
+    /// It accepts a request, up to an index if that is known.
+    Accepts { term: u64, matched: Option<u64> },
     /// It accepts for the first time, and no append began before this one.
     AcceptsBehind { term: u64, base: &'a (Position, Arc<Seen>) },
     /// It refuses an append, since it does not have the entry at this index.
@@ -122,8 +131,6 @@ pub(super) struct Tally {
     pub(super) missed: Option<Membership>,
     /// Whether they would be a quorum with the members that only entries have named.
     pub(super) needs_unseen: bool,
-    /// Whether another act of the same message counts as the test.
-    pub(super) is_counted: bool,
 }
 
 /// A message, and all that is known before it.
@@ -148,8 +155,8 @@ impl Facts<'_> {
         self.names.node(self.sent.to)
     }
 
-    fn time(&self) -> String {
-        self.names.time(self.sent.seen.at)
+    fn now(&self) -> Nanos {
+        self.sent.seen.at
     }
 
     /// The key of the sender's violations in a term.
@@ -163,10 +170,36 @@ impl Facts<'_> {
 }
 
 /// What a check has found in one act.
-#[derive(Default)]
-pub(super) struct Findings {
-    pub(super) tests: u32,
-    pub(super) charges: Vec<Charge>,
+#[must_use]
+pub(super) enum Judgement {
+    /// The rule is not about this act.
+    NotApplicable,
+    Passed,
+    /// It would be wrong, but a fault or the protocol allows it.
+    Excused,
+    /// The messages do not show whether it is right, and correct nodes often send such messages.
+    Unknown,
+    Accused(Charge),
+}
+
+impl Judgement {
+    /// A pass, if the messages show that the act is right.
+    const fn passed_if(is_shown: bool) -> Self {
+        if is_shown { Self::Passed } else { Self::Unknown }
+    }
+
+    /// The first of the worst. Without any, there was nothing to compare the act with.
+    fn worst(all: impl Iterator<Item = Self>) -> Self {
+        let rank = |judgement: &Self| match judgement {
+            Self::Accused(Charge { doubt: None, .. }) => 0,
+            Self::Accused(_) => 1,
+            Self::Unknown => 2,
+            Self::Excused => 3,
+            Self::Passed => 4,
+            Self::NotApplicable => 5,
+        };
+        all.min_by_key(rank).unwrap_or(Self::Unknown)
+    }
 }
 
 /// Why a message is not justified.
@@ -175,24 +208,17 @@ pub(super) struct Charge {
     pub(super) key: Key,
     /// The earlier messages that show it.
     pub(super) evidence: Vec<Arc<Seen>>,
-    pub(super) said: String,
+    pub(super) said: Sentence,
     /// How to declare a variation of Raft that would justify it.
     pub(super) hint: &'static str,
     /// Whether it would stand if each response to a vote request were a vote.
     pub(super) is_unanswered: bool,
-    /// Whether members that raftq has not seen may justify it.
-    pub(super) needs_unseen: bool,
+    /// What else could explain it. Then the message is only a suspect.
+    pub(super) doubt: Option<&'static str>,
 }
 
-impl Findings {
-    fn accuse<'s>(
-        &mut self,
-        key: Key,
-        earlier: impl IntoIterator<Item = &'s Arc<Seen>>,
-        said: String,
-    ) -> &mut Charge {
-        let (evidence, last) = (earlier.into_iter().cloned().collect(), self.charges.len());
-        self.charges.push(Charge { key, evidence, said, ..Charge::default() });
-        &mut self.charges[last]
+impl Charge {
+    fn new<'s>(key: Key, earlier: impl IntoIterator<Item = &'s Arc<Seen>>, said: Sentence) -> Self {
+        Self { key, evidence: earlier.into_iter().cloned().collect(), said, ..Self::default() }
     }
 }

@@ -1,40 +1,53 @@
 //! The rules that votes and copies are a majority in a configuration that the leader may be using.
 
 use super::leaders::{acknowledgements, commit_text};
-use super::{Act, Facts, Findings, Tally};
+use super::{Act, Charge, Facts, Judgement, Tally};
+use crate::observe::Seen;
+use crate::observe::alarm_text::{AT, Sentence};
 use crate::packet::NodeId;
+use std::sync::Arc;
 
-pub(super) fn elects(facts: &Facts<'_>, act: Act<'_>, found: &mut Findings) {
-    let Act::CountsVotes { term, tally } = act else { return };
-    let Some(votes) = shortfall(facts, tally, found) else { return };
-    let (leader, at) = (facts.sender(), facts.time());
-    let said = format!("{leader} led in term {term} at {at} with the votes of {votes}");
-    let candidate = facts.cluster.candidate(term, facts.sent.from);
-    let key = (term, tally.needs_unseen.into());
-    found.accuse(key, candidate.map(|it| &it.request), said).needs_unseen = tally.needs_unseen;
+const UNSEEN: &str = "violated, unless a member agreed whose messages raftq does not see; see the \
+                      warning, and add that member to the cluster";
+
+pub(super) fn elects(facts: &Facts<'_>, act: Act<'_>) -> Judgement {
+    let Act::CountsVotes { term, tally } = act else { return Judgement::NotApplicable };
+    let request =
+        facts.cluster.candidate(term, facts.sent.from).map(|candidate| &candidate.request);
+    count(facts, term, tally, request, || {
+        format!("{} led in term {term} at {AT} with the votes", facts.sender())
+    })
 }
 
-pub(super) fn commits(facts: &Facts<'_>, act: Act<'_>, found: &mut Findings) {
-    let Act::CountsCopies { term, commit, tally } = act else { return };
-    let Some(copies) = shortfall(facts, tally, found) else { return };
-    let said = format!("{} with the copies of {copies}", commit_text(facts, term, commit));
+pub(super) fn commits(facts: &Facts<'_>, act: Act<'_>) -> Judgement {
+    let Act::CountsCopies { term, commit, tally } = act else { return Judgement::NotApplicable };
     let earlier = facts.cluster.leader(term).into_iter().flat_map(acknowledgements);
-    let key = (term, tally.needs_unseen.into());
-    found.accuse(key, earlier, said).needs_unseen = tally.needs_unseen;
+    count(facts, term, tally, earlier, || commit_text(facts, term, commit) + " with the copies")
 }
 
-/// Counts a test. If it fails, returns the nodes and the voters as text.
-fn shortfall(facts: &Facts<'_>, tally: Tally, found: &mut Findings) -> Option<String> {
+/// Judges a tally. `what` has the act in words, with its time.
+fn count<'s>(
+    facts: &Facts<'_>,
+    term: u64,
+    tally: Tally,
+    earlier: impl IntoIterator<Item = &'s Arc<Seen>>,
+    what: impl Fn() -> String,
+) -> Judgement {
+    let Some(missed) = tally.missed else { return Judgement::Passed };
     // A command may have rewritten the members outside the log.
     if !facts.damaged.is_empty() {
-        return None;
+        return Judgement::Excused;
     }
-    found.tests += u32::from(!tally.is_counted);
-    let (missed, nodes) = (tally.missed?, names(facts, tally.nodes.iter().map(Some)));
+    let nodes = names(facts, tally.nodes.iter().map(Some));
     let [new, old] =
         [missed.voters, missed.outgoing].map(|it| names(facts, facts.cluster.roster.nodes(it)));
     let joint = if old.is_empty() { "" } else { ", and one of the outgoing voters " };
-    Some(format!("only {nodes}, but needed a majority of the voters {new}{joint}{old}"))
+    let said = format!(
+        "{} of only {nodes}, but needed a majority of the voters {new}{joint}{old}",
+        what()
+    );
+    let charge = Charge::new((term, 0), earlier, Sentence::new(said, &[facts.now()]));
+    Judgement::Accused(Charge { doubt: tally.needs_unseen.then_some(UNSEEN), ..charge })
 }
 
 fn names(facts: &Facts<'_>, nodes: impl Iterator<Item = Option<NodeId>>) -> String {

@@ -6,6 +6,7 @@
 //! fields.rs       the fields of a kind of message
 //! expressions.rs  paths, expressions and conditions
 //! claims.rs       what has to be found in messages
+//! guarantees.rs   `guarantees`, `unchecked` and `extends`
 //! proto.rs        the names and types in `.proto` files
 //! ```
 
@@ -13,6 +14,7 @@ mod claims;
 mod expressions;
 mod fields;
 mod framing;
+mod guarantees;
 mod proto;
 mod scopes;
 
@@ -22,7 +24,8 @@ use super::path::Root;
 use super::value::Format;
 use crate::membership::{NodeBits, Quorums};
 use crate::wire::message::Kind;
-use crate::wire::{Invariant, Invariants, Quirks};
+use crate::wire::released::ReleasedQuirks;
+use crate::wire::{Invariant, Invariants, Protocol, Quirks};
 use crate::yaml::document::{self, Node};
 use crate::yaml::validate::{self, Spelling};
 pub use framing::locate_decoder;
@@ -32,7 +35,7 @@ use serde_json::Value;
 use std::collections::BTreeSet;
 
 /// The keys at the top, besides those of a scope and the kinds of messages.
-const KEYS: [&str; 15] = [
+const KEYS: [&str; 18] = [
     "decoder",
     "name",
     "framing",
@@ -48,6 +51,9 @@ const KEYS: [&str; 15] = [
     "optional",
     "other_connections",
     "pre_vote_term",
+    "guarantees",
+    "unchecked",
+    "extends",
 ];
 
 /// The invariants that count the votes of a majority.
@@ -255,6 +261,11 @@ pub(super) fn description(value: &Value) -> Result<Description, Vec<Mistake>> {
     parse(value, read)
 }
 
+/// Reads a built-in protocol with other checks.
+pub(super) fn extended(value: &Value) -> Result<Protocol, Vec<Mistake>> {
+    parse(value, guarantees::extended)
+}
+
 /// Reads only `framing`.
 pub(super) fn framing(value: &Value) -> Result<Framing, Vec<Mistake>> {
     parse(value, |parser| Some(parser.framing()?.0))
@@ -305,18 +316,24 @@ fn read(parser: &mut Parser<'_>) -> Option<Description> {
     let others = top.get("other_connections").and_then(|it| parser.word(&it, &flags));
     let terms = [("next", true), ("current", false)];
     let is_next = top.get("pre_vote_term").and_then(|it| parser.word(&it, &terms));
-    let quirks = Quirks {
+    let released = ReleasedQuirks {
         pre_votes_ask_ahead: is_next == Some(true),
-        unchecked: parser.unchecked(),
         is_described: true,
         has_witnesses: parser.has_quirk("witnesses"),
         has_follower_snapshots: parser.has_quirk("follower_snapshots"),
         has_async_storage: parser.has_quirk("async_storage"),
+        has_last_index: parser.found.has_last_index && !parser.found.has_match_index,
+        ..ReleasedQuirks::default()
+    };
+    let quirks = Quirks {
+        guarantees: parser.guarantees(released.guarantees()),
+        unchecked: parser.unchecked(),
+        switched_off: parser.switched_off(),
+        is_described: true,
         quorums: parser.quorums(),
         has_other_connections: others == Some(true),
         hashes_show_order: true,
         hashes_show_unlisted: parser.found.has_ignore,
-        has_last_index: parser.found.has_last_index && !parser.found.has_match_index,
         needs_first_bytes: matches!(framing, Framing::Grpc | Framing::GoRpc | Framing::Gob)
             || parser.found.has_order,
         has_datagrams: top.value["framing"] == "udp",

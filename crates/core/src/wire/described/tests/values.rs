@@ -46,9 +46,9 @@ fn each_scalar_type_gives_the_same_index() {
     ] {
         let observer =
             observe(&description, &[b"a", b"b"].map(|it| binary(minus_1, &nested(2, it))));
-        let said = observer.alarms().first().map(|it| &it.said);
+        let said = observer.alarms().first().map(|alarm| alarm.said.to_string());
         assert!(
-            said.is_some_and(|it| it.starts_with("entry 0 of term 1")),
+            said.as_ref().is_some_and(|it| it.starts_with("entry 0 of term 1")),
             "{description}: {said:?}"
         );
     }

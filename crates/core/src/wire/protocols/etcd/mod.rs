@@ -37,6 +37,7 @@ pub const PROTOCOL: Protocol = Protocol {
     name: "etcd",
     decoder: &|connection| Box::new(Etcd::new(connection)),
     quirks: Quirks {
+        guarantees: super::raftpb::GUARANTEES,
         shows_member_changes: true,
         configurations: Some(TakesEffect::Applied),
         ..Quirks::NONE

@@ -29,6 +29,7 @@ mod tests;
 use super::msgpack::{Stop, Values};
 use crate::membership::TakesEffect;
 use crate::wire::decoder::{Connection, Decoder, Emit, KEPT_MAX, Shared, Step, Unframed, Way};
+use crate::wire::guarantees::Guarantees;
 use crate::wire::message::{Entry, Kind, Member, Message, Position};
 use crate::wire::protocol::{Protocol, Quirks};
 use crate::wire::recent::RecentEntries;
@@ -41,15 +42,40 @@ pub const PROTOCOL: Protocol = Protocol {
     name: "hashicorp",
     decoder: &|connection| Box::new(Hashicorp::new(connection)),
     quirks: Quirks {
+        guarantees: GUARANTEES,
         response_may_have_term_0: true,
         timeout_now_has_no_term: true,
-        stores_own_vote_late: true,
         shows_member_changes: true,
         configurations: Some(TakesEffect::Appended),
         ..Quirks::NONE
     },
     usual_ports: None,
     description: None,
+};
+
+/// Requests keep no order: several threads create them, and race for pooled connections.
+const GUARANTEES: Guarantees = Guarantees {
+    stores_term_first: true,
+    stands_in_new_term: true,
+    pre_vote_has_next_term: true,
+    vote_has_new_term: true,
+    response_has_own_term: true,
+    response_has_new_term: true,
+    catch_up_is_visible: true,
+    other_has_no_entries: true,
+    only_leaders_send_snapshots: true,
+    all_get_content: true,
+    log_begins_at_1: true,
+    configurations_differ: true,
+    responds_on_connection: true,
+    responds_in_order: true,
+    index_is_last: true,
+    index_limits_commit: true,
+    refusal_has_last_index: true,
+    compares_empty_appends: true,
+    heartbeats_acknowledge_nothing: true,
+    responses_keep_order: true,
+    ..Guarantees::NONE
 };
 
 /// Limit of an error's text in bytes.

@@ -33,6 +33,7 @@ mod tests;
 use crate::membership::TakesEffect;
 use crate::wire::change::Tag;
 use crate::wire::decoder::{Connection, Decoder, Emit, KEPT_MAX, Shared, Step, Unframed, Way};
+use crate::wire::guarantees::Guarantees;
 use crate::wire::message::{Entry, Kind, Message};
 use crate::wire::protocol::{Protocol, Quirks, UsualPorts};
 use batches::Batch;
@@ -46,6 +47,7 @@ pub const PROTOCOL: Protocol = Protocol {
     name: "kraft",
     decoder: &|connection| Box::new(Kraft::new(connection)),
     quirks: Quirks {
+        guarantees: GUARANTEES,
         followers_pull: true,
         response_may_have_term_0: true,
         shows_member_changes: true,
@@ -54,6 +56,29 @@ pub const PROTOCOL: Protocol = Protocol {
     },
     usual_ports: Some(UsualPorts { clients: 9092, peers: 9093 }),
     description: None,
+};
+
+/// One thread sends all messages. A candidate is a candidate again after a restart, and a leader
+/// repeats the voters to update their endpoints.
+const GUARANTEES: Guarantees = Guarantees {
+    stores_term_first: true,
+    stores_own_vote_first: true,
+    vote_has_new_term: true,
+    response_has_own_term: true,
+    response_has_new_term: true,
+    catch_up_is_visible: true,
+    other_has_no_entries: true,
+    only_leaders_send_snapshots: true,
+    all_get_content: true,
+    log_begins_at_1: true,
+    index_is_match: true,
+    index_limits_commit: true,
+    compares_empty_appends: true,
+    heartbeats_acknowledge_nothing: true,
+    requests_keep_order: true,
+    responses_keep_order: true,
+    calls_keep_order: true,
+    ..Guarantees::NONE
 };
 
 /// The bytes of a frame's length.

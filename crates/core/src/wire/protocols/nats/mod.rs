@@ -37,6 +37,7 @@ use crate::wire::decoder::{
     Connection, Decoder, Emit, KEPT_MAX, PendingRequest, Shared, Step, Unframed, Way,
 };
 use crate::wire::format::Format;
+use crate::wire::guarantees::Guarantees;
 use crate::wire::message::{Entry, Group, Kind, Message, Position};
 use crate::wire::protocol::{Protocol, Quirks, UsualPorts};
 use line::{Head, Line, NoLine};
@@ -49,14 +50,34 @@ pub const PROTOCOL: Protocol = Protocol {
     name: "nats",
     decoder: &|connection| Box::new(Nats::new(connection)),
     quirks: Quirks {
+        guarantees: GUARANTEES,
         named_groups: true,
         has_memory_groups: true,
-        append_response_has_entry_term: true,
         response_may_have_term_0: true,
         ..Quirks::NONE
     },
     usual_ports: Some(UsualPorts { clients: 4222, peers: 6222 }),
     description: None,
+};
+
+/// Followers catch up by other messages, and respond with the term of their last entry. In 2.9 a
+/// vote has the term that the voter had before.
+const GUARANTEES: Guarantees = Guarantees {
+    stores_term_first: true,
+    stores_own_vote_first: true,
+    stands_in_new_term: true,
+    pre_vote_has_next_term: true,
+    only_leaders_send_snapshots: true,
+    all_get_content: true,
+    log_begins_at_1: true,
+    configurations_differ: true,
+    index_is_match: true,
+    index_limits_commit: true,
+    compares_empty_appends: true,
+    heartbeats_acknowledge_nothing: true,
+    requests_keep_order: true,
+    responses_keep_order: true,
+    ..Guarantees::NONE
 };
 
 /// Limit of the response subjects that are remembered for one direction of a connection, two for

@@ -7,12 +7,12 @@
 //! reordered across connections; events of nodes come late. How messages look differs as between
 //! real systems ([`Look`]).
 
-use super::super::Event;
 use super::parts::{Bug, Dice, Flow, Look, MEMBERS, Node, Packet, Role, Truth};
-use crate::membership::TakesEffect;
-use crate::packet::NodeId;
-use crate::time::Nanos;
-use crate::wire::{Entry, Invariant, Kind, Message, Position};
+use raftq_core::membership::TakesEffect;
+use raftq_core::observe::Event;
+use raftq_core::packet::NodeId;
+use raftq_core::time::Nanos;
+use raftq_core::wire::{Entry, Invariant, Kind, Message, Position, Quirks};
 use std::collections::HashSet;
 
 /// The time of a tick.
@@ -21,39 +21,41 @@ pub(super) const fn time(tick: u64) -> Nanos {
 }
 
 /// A simulated run.
-pub(super) struct World {
+pub struct World {
     pub(super) dice: Dice,
     pub(super) now: u64,
     pub(super) nodes: Vec<Node>,
     pub(super) flows: Vec<Flow>,
     pub(super) flow_count: u64,
     pub(super) bug: Option<Bug>,
-    pub(super) looks: Vec<Look>,
+    pub looks: Vec<Look>,
     prevote: bool,
     /// How many of 1,000 messages the observer does not receive, and when that last happened.
     pub(super) omitted: u64,
     pub(super) gap: u64,
-    changes_members: bool,
+    pub(super) changes_members: bool,
+    /// Those of a generated protocol.
+    pub(super) quirks: Option<Quirks>,
     /// When a change takes effect, if the observer sees its content. Only then there are learners,
     /// joint configurations, and leaders that remove themselves.
-    pub(super) effect: Option<TakesEffect>,
+    pub effect: Option<TakesEffect>,
     /// The longest delay of an event, which puts events out of order.
     pub(super) jitter: u64,
     /// The node that is cut off, if any.
     pub(super) cut: Option<usize>,
     data: u64,
     pub(super) events: Vec<(u64, Event)>,
-    pub(super) truth: Truth,
+    pub truth: Truth,
 }
 
 impl World {
     /// Runs this many steps.
-    pub(super) fn run(seed: u64, bug: Option<Bug>, steps: u32) -> (Self, Vec<Event>) {
+    pub fn run(seed: u64, bug: Option<Bug>, steps: u32) -> (Self, Vec<Event>) {
         Self::run_with(seed, bug, steps, None)
     }
 
     /// The same, with changes of members whose content is seen.
-    pub(super) fn run_with(
+    pub fn run_with(
         seed: u64,
         bug: Option<Bug>,
         steps: u32,
@@ -62,7 +64,7 @@ impl World {
         Self::new(seed, bug, effect).play(steps)
     }
 
-    pub(super) fn new(seed: u64, bug: Option<Bug>, effect: Option<TakesEffect>) -> Self {
+    pub fn new(seed: u64, bug: Option<Bug>, effect: Option<TakesEffect>) -> Self {
         let mut dice = Dice(seed);
         let nodes = [3, 3, 4, 5][dice.below(4) as usize];
         let node = Node {
@@ -70,6 +72,7 @@ impl World {
             life: 0,
             term: 1,
             vote: None,
+            stored: (1, None),
             log: Vec::new(),
             base: 0,
             commit: 0,
@@ -117,6 +120,7 @@ impl World {
             effect,
             jitter,
             cut: None,
+            quirks: None,
             data: 0,
             events: Vec::new(),
             truth: Truth::default(),
@@ -124,7 +128,7 @@ impl World {
         }
     }
 
-    pub(super) fn play(mut self, steps: u32) -> (Self, Vec<Event>) {
+    pub fn play(mut self, steps: u32) -> (Self, Vec<Event>) {
         self.events.push((0, Event::Members { at: Nanos::ZERO, are_changing: false }));
         for step in 1..=steps {
             self.now += 1 + self.dice.below(3);
@@ -161,6 +165,11 @@ impl World {
             {
                 self.deliver();
             }
+            0..20 | 220..226 | 250..265 | 285..290
+                if self.quirks.is_some() && (self.now / 400) % 2 == 1 =>
+            {
+                self.deliver()
+            }
             0..20 => {
                 self.campaign(node);
                 if self.dice.percent(50) {
@@ -174,7 +183,10 @@ impl World {
             226..250 => self.restart(node),
             250..265 => self.reset(),
             265..275 => self.cut = self.dice.percent(50).then_some(node),
+            275..285 | 290..300 if self.looks(Look::Fetching) => self.deliver(),
             275..285 => self.nodes[node].base = self.nodes[node].commit,
+            290..300 if self.looks(Look::FollowerSnapshots) => self.delegate_snapshot(node),
+            380..440 if self.looks(Look::RepeatedVoters) => self.repeat_voters(node),
             285..290 => self.hand_over(node),
             310..380 if self.effect == Some(TakesEffect::Applied) => {
                 self.nodes[node].apply();
@@ -202,6 +214,9 @@ impl World {
     }
 
     pub(super) fn stand(&mut self, node: usize) {
+        if self.is_witness(node) {
+            return;
+        }
         let me = &mut self.nodes[node];
         me.apply();
         if self.effect.is_some() && !me.has_voter(node) {
@@ -214,14 +229,23 @@ impl World {
         self.count(node);
     }
 
-    fn ask(&mut self, node: usize, kind: Kind) {
+    pub(super) fn ask(&mut self, node: usize, kind: Kind) {
         let me = &self.nodes[node];
         let mut message = Message::new(kind);
         message.term = Some(me.term + u64::from(kind == Kind::PreVoteRequest));
         message.previous = Some(me.last());
+        let shown = Message {
+            term: if self.looks(Look::PresentPreVote) { Some(me.term) } else { message.term },
+            ..message
+        };
+        let is_lost = |entry: &&Position| {
+            me.last().index < entry.index && self.truth.leaders.keys().all(|led| *led <= entry.term)
+        };
+        let illegal =
+            self.truth.acknowledged.get(&node).filter(is_lost).map(|_| Invariant::KeepsEntries);
         for other in self.others(node) {
             if self.nodes[node].has_voter(other) {
-                self.send(node, other, message);
+                self.put(node, other, Packet { illegal, ..Packet::of(message, shown) });
             }
         }
     }
@@ -234,7 +258,9 @@ impl World {
     /// Promotes a candidate that has enough votes.
     pub(super) fn count(&mut self, node: usize) {
         let vote = |other| u64::from(self.nodes[node].votes.contains(&other));
-        let [has_won, is_right] = [self.bug, None].map(|bug| self.agreed(node, bug, vote) == 1);
+        let size = self.quirks.and_then(|quirks| Some(quirks.quorums?.elect));
+        let [has_won, is_right] =
+            [self.bug, None].map(|bug| self.agreed(node, bug, size, vote) == 1);
         let me = &mut self.nodes[node];
         if !has_won {
             return;
@@ -250,6 +276,7 @@ impl World {
             me.next.fill(last + 1);
             me.matched.fill(0);
             self.truth.leaders.entry(me.term).or_default().insert(node);
+            me.stored = (me.term, me.vote);
             self.truth.elected.entry(me.term).or_default().push(me.log.clone());
             self.propose(node);
             for other in self.others(node) {
@@ -280,6 +307,12 @@ impl World {
     }
 
     pub(super) fn append(&mut self, node: usize, to: usize) {
+        if !self.looks(Look::Fetching) {
+            self.send_entries(node, to);
+        }
+    }
+
+    pub(super) fn send_entries(&mut self, node: usize, to: usize) {
         let count = self.dice.below(4);
         // A bug may have cut its log.
         let me = &mut self.nodes[node];
@@ -294,7 +327,9 @@ impl World {
             let state = me.log[..me.base as usize].to_vec();
             let base = me.base;
             self.nodes[node].next[to] = base + 1;
-            self.put(node, to, Packet { state, ..Packet::of(message, message) });
+            let shown =
+                if self.looks(Look::HiddenSnapshots) { Message::new(Kind::Other) } else { message };
+            self.put(node, to, Packet { state, ..Packet::of(message, shown) });
             return;
         }
         let end = (next + count).min(last + 1);
@@ -396,6 +431,7 @@ impl World {
         if me.term < term && !wipes {
             self.truth.came_back_lower.insert(node);
         }
+        self.recover(node);
         let node = NodeId::at(node);
         if wipes {
             self.report_late(Event::Wiped { at, node });

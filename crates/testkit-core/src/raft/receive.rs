@@ -1,8 +1,8 @@
 //! What a node of the simulated cluster does with a message.
 
 use super::parts::{Bug, Look, Packet, Role};
-use super::sim::World;
-use crate::wire::{Invariant, Kind, Message, Position};
+use super::world::World;
+use raftq_core::wire::{Invariant, Kind, Message, Position};
 
 impl World {
     pub(super) fn receive(&mut self, from: usize, to: usize, packet: &Packet) {
@@ -27,12 +27,17 @@ impl World {
                     self.count(to);
                 }
             }
+            Kind::AppendResponse if self.looks(Look::Fetching) => {
+                self.serve_fetch(from, to, message)
+            }
             Kind::AppendResponse | Kind::HeartbeatResponse => {
                 self.receive_answer(from, to, message);
             }
             Kind::TimeoutNow if term == self.nodes[to].term => self.stand(to),
             Kind::TimeoutNow => {}
-            _ => self.follow(from, to, packet),
+            _ if self.looks(Look::Fetching) => self.fetch(from, to, packet),
+            _ if self.looks(Look::Unanswered) && self.dice.below(200) == 0 => {}
+            _ => self.follow(from, to, packet, before),
         }
     }
 
@@ -50,10 +55,12 @@ impl World {
             } else {
                 asked == me.term && me.vote.is_none_or(|vote| vote == from)
             };
+        let mut illegal = None;
         if granted && !is_pre {
             me.vote = Some(from);
             if !is_current {
                 self.truth.broken.insert((to, Invariant::VotesUpToDate));
+                illegal = Some(Invariant::VotesUpToDate);
             }
             self.truth.votes.entry((to, me.life, me.term)).or_default().insert(from);
         }
@@ -65,7 +72,7 @@ impl World {
         if self.looks(Look::OldVoteTerm) && !is_pre {
             shown.term = Some(before);
         }
-        self.put(to, from, Packet { call: packet.call, ..Packet::of(message, shown) });
+        self.put(to, from, Packet { call: packet.call, illegal, ..Packet::of(message, shown) });
     }
 
     fn receive_answer(&mut self, from: usize, to: usize, message: &Message) {
@@ -84,7 +91,9 @@ impl World {
                 self.truth.broken.insert((to, Invariant::LeaderReacts));
                 return self.append(to, from);
             } else {
-                me.next[from] = (index + 1).min(last).max(me.matched[from] + 1);
+                // Many leaders follow a refusal even behind what was acknowledged.
+                let floor = if self.quirks.is_some() { 0 } else { me.matched[from] };
+                me.next[from] = (index + 1).min(last).max(floor + 1);
             }
             self.advance(to);
         }
@@ -97,7 +106,8 @@ impl World {
     pub(super) fn advance(&mut self, node: usize) {
         let (me, counts_old) = (&self.nodes[node], self.has(Bug::CountOldTerms));
         let of = |member: usize| if member == node { me.last().index } else { me.matched[member] };
-        let [index, held] = [self.bug, None].map(|bug| self.agreed(node, bug, of));
+        let size = self.quirks.and_then(|quirks| Some(quirks.quorums?.commit));
+        let [index, held] = [self.bug, None].map(|bug| self.agreed(node, bug, size, of));
         let me = &mut self.nodes[node];
         let at = me.at(index);
         if index > me.commit && (at.term == me.term || counts_old) {
@@ -111,12 +121,13 @@ impl World {
         }
     }
 
-    fn follow(&mut self, from: usize, to: usize, packet: &Packet) {
+    fn follow(&mut self, from: usize, to: usize, packet: &Packet, before: u64) {
         let Packet { message, entries, state, .. } = packet;
         let healthy = self.bug.is_none();
         let (skips_match, truncates) = (self.has(Bug::SkipMatch), self.has(Bug::AlwaysTruncate));
         let leaders = self.nodes[from].at(self.nodes[to].commit);
-        let has_index = !self.looks(Look::Calls);
+        let has_index = !self.looks(Look::Calls)
+            && self.quirks.is_none_or(|quirks| quirks.guarantees.index_is_match);
         let accepts_old = self.has(Bug::AcceptOldLeader) && message.kind == Kind::Append;
         let me = &mut self.nodes[to];
         let (last_before, broken) = (me.last().index, &mut self.truth.broken);
@@ -179,6 +190,22 @@ impl World {
             _ if answer.granted == Some(false) => message.previous.map(|it| it.index),
             _ => answer.index,
         };
-        self.put(to, from, Packet { call: packet.call, ..Packet::of(answer, shown) });
+        let is_accepted = answer.granted == Some(true);
+        // To a node that also leads the present term, such a response looks like any other.
+        let leads_again = self
+            .truth
+            .leaders
+            .iter()
+            .any(|(led, all)| Some(*led) > message.term && all.contains(&from));
+        let illegal = (is_accepted && message.term < answer.term && !leads_again)
+            .then_some(Invariant::AcceptsLeader);
+        let acknowledged =
+            entries.last().map(|entry| entry.at).filter(|at| is_accepted && at.term == before);
+        let shown = self.shown_response(to, message, answer, before).unwrap_or(shown);
+        self.put(
+            to,
+            from,
+            Packet { call: packet.call, illegal, acknowledged, ..Packet::of(answer, shown) },
+        );
     }
 }

@@ -1,12 +1,12 @@
 //! The parts of a simulated cluster, and a record of what it really did.
 
-use crate::time::Nanos;
-use crate::wire::{Entry, Invariant, Message, Position};
+use raftq_core::time::Nanos;
+use raftq_core::wire::{Entry, Invariant, Message, Position};
 use std::collections::{HashMap, HashSet, VecDeque};
 
 /// A bug that is simulated on purpose.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Bug {
+pub enum Bug {
     ForgetVote,
     ForgetTerm,
     VoteForBehind,
@@ -37,9 +37,9 @@ pub(super) enum Bug {
     SmallQuorumAfterChange,
 }
 
-/// How messages look to the observer. Their meaning for the receivers stays the same.
+/// How correct systems differ, in their messages or in what they do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Look {
+pub enum Look {
     /// Heartbeats contain no commit index.
     BareBeats,
     /// An append's commit index is cut to what the append covers.
@@ -60,27 +60,67 @@ pub(super) enum Look {
     Announced,
     /// Half of the messages are calls of several threads, and overtake each other in their sender.
     Pooled,
+    /// Requests overtake other messages in their sender.
+    OvertakingRequests,
+    /// Responses overtake other messages in their sender.
+    OvertakingResponses,
+    /// Followers fetch entries.
+    Fetching,
+    /// A restart loses a term in which the node has promised nothing.
+    LateTerm,
+    /// A restart loses the vote of a candidate in such a term.
+    LateOwnVote,
+    /// A restarted node that has voted for itself is a candidate again.
+    ResumedCandidacy,
+    /// A pre-vote has its sender's term.
+    PresentPreVote,
+    /// A response to an append has the term of the last entry, even if that is lower.
+    EntryTerm,
+    /// A response has the term from before its request.
+    OldResponseTerm,
+    /// Snapshots and their responses are of the kind `other`.
+    HiddenSnapshots,
+    /// Followers send snapshots to each other.
+    FollowerSnapshots,
+    /// One node gets entries without content, and never stands.
+    Witness,
+    /// A leader writes its voters again.
+    RepeatedVoters,
+    /// Some requests get no response.
+    Unanswered,
+    /// An acknowledgement has no index, or the next one.
+    AnyIndex,
+    /// A refusal has an index at which to try again.
+    RefusalHint,
+    /// An append without entries is always accepted.
+    UncomparedEmpty,
+    /// Some responses to appends look like those to heartbeats.
+    AlikeResponses,
 }
 
 /// What the cluster really did, to judge alarms by.
 #[derive(Debug, Default)]
-pub(super) struct Truth {
-    pub(super) leaders: HashMap<u64, HashSet<usize>>,
+pub struct Truth {
+    pub leaders: HashMap<u64, HashSet<usize>>,
     /// By node, how often it lost its data, and term.
-    pub(super) votes: HashMap<(usize, u32, u64), HashSet<usize>>,
+    pub votes: HashMap<(usize, u32, u64), HashSet<usize>>,
     /// Nodes that came back with their data but in a lower term.
-    pub(super) came_back_lower: HashSet<usize>,
-    pub(super) sent: HashMap<Position, HashSet<u64>>,
+    pub came_back_lower: HashSet<usize>,
+    pub sent: HashMap<Position, HashSet<u64>>,
     /// Terms of entries in a leader's own log, by leader, its term, and index.
-    pub(super) own: HashMap<(usize, u64, u64), HashSet<u64>>,
+    pub own: HashMap<(usize, u64, u64), HashSet<u64>>,
     /// Logs up to what their leader declared committed, by its term.
-    pub(super) committed: HashMap<u64, Vec<Vec<Entry>>>,
+    pub committed: HashMap<u64, Vec<Vec<Entry>>>,
     /// Logs with which leaders were elected, by term.
-    pub(super) elected: HashMap<u64, Vec<Vec<Entry>>>,
+    pub elected: HashMap<u64, Vec<Vec<Entry>>>,
     /// Terms whose leader raised its commit to an earlier term's entry.
-    pub(super) counted_old: HashSet<u64>,
+    pub counted_old: HashSet<u64>,
     /// The rules that a node has broken.
-    pub(super) broken: HashSet<(usize, Invariant)>,
+    pub broken: HashSet<(usize, Invariant)>,
+    /// When a message was seen that breaks a rule.
+    pub illegal: Vec<(Nanos, Invariant)>,
+    /// The last entry of its term that each node was seen to acknowledge.
+    pub(super) acknowledged: HashMap<usize, Position>,
 }
 
 /// The bit in the hash of an entry that changes the members. The lowest three bytes are the
@@ -88,10 +128,10 @@ pub(super) struct Truth {
 pub(super) const MEMBERS: u64 = 1 << 60;
 
 /// Splitmix64: small, and the same on every platform.
-pub(super) struct Dice(pub(super) u64);
+pub struct Dice(pub u64);
 
 impl Dice {
-    pub(super) fn next(&mut self) -> u64 {
+    fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.0;
         z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -99,11 +139,11 @@ impl Dice {
         z ^ (z >> 31)
     }
 
-    pub(super) fn below(&mut self, n: u64) -> u64 {
+    pub fn below(&mut self, n: u64) -> u64 {
         self.next() % n
     }
 
-    pub(super) fn percent(&mut self, chance: u64) -> bool {
+    pub fn percent(&mut self, chance: u64) -> bool {
         self.below(100) < chance
     }
 }
@@ -122,6 +162,8 @@ pub(super) struct Node {
     pub(super) life: u32,
     pub(super) term: u64,
     pub(super) vote: Option<usize>,
+    /// The term and the vote that even asynchronous storage has stored.
+    pub(super) stored: (u64, Option<usize>),
     pub(super) log: Vec<Entry>,
     /// Up to this index the log is a snapshot, and cannot be sent as entries.
     pub(super) base: u64,
@@ -178,11 +220,23 @@ pub(super) struct Packet {
     pub(super) shown: Message,
     /// The connection on which it is answered or answers, with [`Look::Calls`].
     pub(super) call: Option<u64>,
+    /// The rule that its sender breaks with it.
+    pub(super) illegal: Option<Invariant>,
+    /// The new entry that it acknowledges.
+    pub(super) acknowledged: Option<Position>,
 }
 
 impl Packet {
     pub(super) const fn of(message: Message, shown: Message) -> Self {
-        Self { message, entries: Vec::new(), state: Vec::new(), shown, call: None }
+        Self {
+            message,
+            entries: Vec::new(),
+            state: Vec::new(),
+            shown,
+            call: None,
+            illegal: None,
+            acknowledged: None,
+        }
     }
 }
 

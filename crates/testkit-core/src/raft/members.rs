@@ -1,19 +1,21 @@
 //! The members of the simulated cluster: their quorums, their changes, and how a change looks.
 
-use super::super::Event;
 use super::member;
 use super::parts::{Bug, Look, MEMBERS, Role};
-use super::sim::{World, time};
-use crate::membership::TakesEffect;
-use crate::wire::change::{Change, Form, Suffrage, Tag};
-use crate::wire::{Entry, Invariant};
+use super::world::{World, time};
+use raftq_core::membership::TakesEffect;
+use raftq_core::observe::Event;
+use raftq_core::wire::change::{Change, Form, Suffrage, Tag};
+use raftq_core::wire::{Entry, Invariant};
 
 impl World {
-    /// The highest value that a quorum has reached, as a node with this bug counts.
+    /// The highest value that a quorum has reached, as a node with this bug counts. Without a
+    /// `size`, a quorum is a majority.
     pub(super) fn agreed(
         &self,
         node: usize,
         bug: Option<Bug>,
+        size: Option<u32>,
         value: impl Fn(usize) -> u64,
     ) -> u64 {
         let me = &self.nodes[node];
@@ -25,7 +27,8 @@ impl World {
             let mut values: Vec<u64> =
                 (0..8).filter(|it| counted >> it & 1 == 1).map(&value).collect();
             values.sort_unstable_by(|a, b| b.cmp(a));
-            values[(set.count_ones() as usize / 2).saturating_sub(is_small.into())]
+            let others = size.map_or(set.count_ones() / 2, |size| size - 1);
+            values[(others as usize).saturating_sub(is_small.into())]
         };
         if outgoing == 0 || bug == Some(Bug::IgnoreOutgoing) {
             of(voters)
@@ -86,7 +89,7 @@ impl World {
         };
         let mut changed = (0..8).filter(|it| suffrage(before, *it) != suffrage(entry.hash, *it));
         changed.try_fold(Change::new(form), |change, it| {
-            change.with(Tag::of(member(&format!("n{it}")).0), suffrage(entry.hash, it))
+            change.with(Tag::of(member(it).0), suffrage(entry.hash, it))
         })
     }
 }

@@ -5,15 +5,19 @@
 //! up to 40 % of the messages are hidden from the observer. `make test-bugs-wire` does the same for
 //! real nodes: it finds five deliberate bugs of the embedded node from its messages alone.
 
-use super::super::{Alarm, Event, Invariant, InvariantState, Observer, file};
-use super::parts::{Bug, Look, Truth};
-use super::recorded;
-use super::sim::World;
-use crate::membership::TakesEffect;
-use crate::wire::{Kind, Quirks, protocols};
+use raftq_core::membership::TakesEffect;
+use raftq_core::observe::{Alarm, Event, Invariant, InvariantState, Observer, file};
+use raftq_core::wire::{Kind, Quirks, protocols};
+use raftq_testkit_core::raft::{Bug, Look, Truth, World};
 use std::collections::HashMap;
 
 const STEPS: u32 = 1_200;
+
+/// The header of a description that lists no guarantees.
+const DESCRIBED: &str = concat!(
+    r#"{"raftq_wire":4,"protocol":"","nodes":["","","","",""],"#,
+    r#""quirks":{"is_described":true,"members_are_nodes":true}}"#
+);
 
 /// The number of runs of each kind; `RAFTQ_SIMULATED_RUNS` replaces it.
 fn runs(usual: u64) -> u64 {
@@ -26,7 +30,7 @@ fn watch(world: &World, events: &[Event]) -> Observer {
     let quirks = match () {
         () if is_nats => Quirks { shows_member_changes: true, ..protocols::nats::PROTOCOL.quirks },
         () if world.looks.contains(&Look::Described) => {
-            Quirks { is_described: true, members_are_nodes: true, ..Quirks::NONE }
+            file::read(DESCRIBED).expect("a header").0.quirks.expect("quirks")
         }
         () if world.looks.contains(&Look::Calls) => protocols::hashicorp::PROTOCOL.quirks,
         () => protocols::etcd::PROTOCOL.quirks,
@@ -279,7 +283,10 @@ fn what_nodes_without_data_do_is_never_taken_for_a_broken_word() {
 fn recorded_events_say_the_same() {
     for seed in 0..runs(30) {
         let (world, events) = World::run(seed, Some(Bug::VoteForBehind), STEPS);
-        let (_, again) = file::read(&recorded(&events)).expect("what was written can be read");
+        let text = events
+            .iter()
+            .fold(DESCRIBED.to_owned(), |text, event| text + "\n" + &file::line(event));
+        let (_, again) = file::read(&text).expect("what was written can be read");
         assert_eq!(events, again);
         let (live, offline) = (watch(&world, &events), watch(&world, &again));
         assert_eq!(live.alarms(), offline.alarms());

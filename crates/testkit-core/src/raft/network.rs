@@ -1,11 +1,11 @@
 //! The network of the simulated cluster, and what the observer sees on it.
 
-use super::super::{Event, Seen};
 use super::member;
 use super::parts::{Bug, Flow, Look, Packet};
-use super::sim::{World, time};
-use crate::packet::NodeId;
-use crate::wire::{Exchange, Kind, Member, Message, Way};
+use super::world::{World, time};
+use raftq_core::observe::{Event, Seen};
+use raftq_core::packet::NodeId;
+use raftq_core::wire::{Entry, Exchange, Kind, Message, Way};
 use std::collections::VecDeque;
 
 impl World {
@@ -31,8 +31,16 @@ impl World {
                 | Kind::HeartbeatResponse
                 | Kind::PreVoteResponse
         );
-        packet.shown.from = (is_request || !self.looks(Look::Nameless)).then(|| name(from));
-        packet.shown.to = Some(name(to));
+        if !matches!(packet.message.kind, Kind::VoteRequest | Kind::HeartbeatResponse) {
+            self.nodes[from].stored = (self.nodes[from].term, self.nodes[from].vote);
+        }
+        let overtakes = self.looks(if is_request {
+            Look::OvertakingRequests
+        } else {
+            Look::OvertakingResponses
+        }) && self.dice.percent(30);
+        packet.shown.from = (is_request || !self.looks(Look::Nameless)).then(|| member(from));
+        packet.shown.to = Some(member(to));
         let flow = |id, opened, lane| {
             let (ends, queue, held) = ((from, to), VecDeque::new(), Vec::new());
             Flow { id, opened, ends, lane, is_open: true, queue, held, delivered: 0 }
@@ -43,7 +51,8 @@ impl World {
                 self.flows.push(Flow { is_open: there.is_open, ..flow(id, there.opened, 2) });
             }
             let back = self.flows.iter_mut().find(|flow| (flow.id, flow.ends) == (id, (from, to)));
-            return back.expect("it is there").queue.push_back(packet);
+            let queue = &mut back.expect("it is there").queue;
+            return queue.insert(if overtakes { 0 } else { queue.len() }, packet);
         }
         let known = self
             .flows
@@ -60,11 +69,12 @@ impl World {
             self.flows.push(flow(self.flow_count, opened, lane));
             self.flows.len() - 1
         });
-        let mut behind = self.flows[place].queue.len();
+        let mut behind = if overtakes { 0 } else { self.flows[place].queue.len() };
         if self.looks(Look::Pooled) && lane == 1 {
             behind = self.dice.below(behind as u64 + 1) as usize;
             let is_posted = !self.looks(Look::Calls);
-            packet.shown.exchange = is_posted.then_some(Exchange { number: 0, is_shared: false });
+            let number = is_request.into();
+            packet.shown.exchange = is_posted.then_some(Exchange { number, is_shared: false });
         }
         self.flows[place].queue.insert(behind, packet);
     }
@@ -76,6 +86,7 @@ impl World {
             return;
         }
         let place = self.dice.below(self.flows.len() as u64) as usize;
+        let has_content = !self.is_witness(self.flows[place].ends.1);
         let flow = &mut self.flows[place];
         let (from, to) = flow.ends;
         if self.cut.is_some_and(|cut| cut == from || cut == to) {
@@ -96,6 +107,10 @@ impl World {
         if self.dice.below(1_000) < self.omitted {
             self.gap = self.now;
         } else {
+            self.truth.illegal.extend(packet.illegal.map(|rule| (time(self.now), rule)));
+            self.truth.acknowledged.extend(packet.acknowledged.map(|entry| (from, entry)));
+            let shown =
+                |entry: &Entry| if has_content { *entry } else { Entry { hash: 0, ..*entry } };
             let seen = Seen {
                 at: time(self.now),
                 flow: flow.id,
@@ -104,7 +119,7 @@ impl World {
                 from: Some(NodeId::at(from)),
                 to: Some(NodeId::at(to)),
                 message: packet.shown,
-                entries: packet.entries.clone(),
+                entries: packet.entries.iter().map(shown).collect(),
                 is_withheld,
             };
             self.events.push((flow.delivered, Event::Seen(seen)));
@@ -151,8 +166,4 @@ impl World {
         let at = (self.now + late).max(before.map_or(0, |(at, _)| *at));
         self.events.push((at, event));
     }
-}
-
-fn name(node: usize) -> Member {
-    member(&format!("n{node}"))
 }

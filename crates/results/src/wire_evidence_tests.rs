@@ -1,0 +1,249 @@
+//! Generated clusters, from their messages through the record to the exit code.
+//!
+//! The seed draws a protocol's guarantees, and the nodes do all that these do not rule out.
+//! `RAFTQ_EVIDENCE_SEED` is the first seed. With `RAFTQ_EVIDENCE_SECONDS`, each test goes on for
+//! that long.
+
+use crate::run_record::RunRecord;
+use crate::watcher_results::WatcherResults;
+use crate::wire_outcome::WireOutcome;
+use raftq_common::clock::Deadline;
+use raftq_common::exit_codes::{HOLDS, VIOLATED};
+use raftq_common::ledger::CheckVerdict;
+use raftq_core::observe::file::{self, Header, Writer};
+use raftq_core::observe::{Coverage, Event, Observer, Seen};
+use raftq_core::packet::NodeId;
+use raftq_core::wire::{Guarantees, Kind, Quirks};
+use raftq_testkit_core::raft::{Bug, Dice, Truth, World};
+use std::time::Duration;
+
+const STEPS: u32 = 1_200;
+
+const BUGS: [Bug; 10] = [
+    Bug::AcceptOldLeader,
+    Bug::VoteForBehind,
+    Bug::ForgetVote,
+    Bug::LoseTail,
+    Bug::SmallQuorum,
+    Bug::ForgetTerm,
+    Bug::AlterEntries,
+    Bug::CountOldTerms,
+    Bug::SkipMatch,
+    Bug::AlwaysTruncate,
+];
+
+/// At least so many seeds.
+fn seeds(count: u64) -> impl Iterator<Item = u64> {
+    let number = |name| std::env::var(name).map_or(0, |text| text.parse().expect("a number"));
+    let (first, seconds) = (number("RAFTQ_EVIDENCE_SEED"), number("RAFTQ_EVIDENCE_SECONDS"));
+    let end = Deadline::after(Duration::from_secs(seconds));
+    (first..).take_while(move |seed| seed - first < count || !end.passed())
+}
+
+/// One of these bugs.
+fn bug(seed: u64, bugs: &[Bug]) -> Option<Bug> {
+    bugs.get(raftq_common::number::to_usize(seed) % bugs.len()).copied()
+}
+
+/// What the observer gets of a run.
+#[derive(Clone)]
+struct Run {
+    quirks: Quirks,
+    events: Vec<Event>,
+    memory: usize,
+}
+
+/// Evidence that is taken away.
+#[derive(Clone, Copy, Debug)]
+enum Removal {
+    /// One message of so many.
+    Messages(u64),
+    ResponsesOf(NodeId),
+    /// The end of the record.
+    End,
+    /// The index in responses.
+    Index,
+    /// Whether an append was accepted.
+    Granted,
+    /// The last entry of candidates.
+    Last,
+    Commit,
+    Memory,
+}
+
+impl Removal {
+    fn draw(dice: &mut Dice) -> Self {
+        match dice.below(10) {
+            0 => Self::End,
+            1 => Self::Index,
+            2 => Self::Granted,
+            3 => Self::Last,
+            4 => Self::Commit,
+            5 => Self::Memory,
+            6 => Self::ResponsesOf(NodeId(dice.percent(50).into())),
+            _ => Self::Messages(2 + dice.below(200)),
+        }
+    }
+}
+
+impl Run {
+    fn generate(seed: u64, bug: Option<Bug>) -> (Self, Truth) {
+        let (world, quirks) = World::generated(seed, bug);
+        let (world, mut events) = world.play(STEPS);
+        events.push(Event::Coverage(Coverage::default()));
+        (Self { quirks, events, memory: usize::MAX }, world.truth)
+    }
+
+    fn without(&self, removal: Removal, dice: &mut Dice) -> Self {
+        let mut run = self.clone();
+        for event in &mut run.events {
+            let Event::Seen(Seen { at, from, message, .. }) = event else { continue };
+            let missed = Event::Missed { at: *at, messages: 1 };
+            match (removal, message.kind) {
+                (Removal::Messages(of), _) if dice.below(of) == 0 => *event = missed,
+                (Removal::ResponsesOf(node), kind) if kind.is_response() && *from == Some(node) => {
+                    *event = missed
+                }
+                (Removal::Index, _) => message.index = None,
+                (Removal::Granted, Kind::AppendResponse) => message.granted = None,
+                (Removal::Last, Kind::VoteRequest | Kind::PreVoteRequest) => {
+                    message.previous = None
+                }
+                (Removal::Commit, _) => message.commit = None,
+                _ => {}
+            }
+        }
+        match removal {
+            Removal::End => run.events.truncate(run.events.len() / 2),
+            Removal::Memory => run.memory = 2_000,
+            _ => {}
+        }
+        run
+    }
+
+    fn with_only(&self, mut is_kept: impl FnMut(&str) -> bool) -> Self {
+        let guarantees = Guarantees::of(|word| self.quirks.guarantees.has(word) && is_kept(word));
+        Self { quirks: Quirks { guarantees, ..self.quirks }, ..self.clone() }
+    }
+
+    /// Writes its record, and reads it again.
+    fn recorded(&self) -> Self {
+        let header =
+            Header { quirks: Some(self.quirks), ..Header::new("", vec![String::new(); 5]) };
+        let mut writer = Writer::new(&header);
+        let text =
+            self.events.iter().fold(header.line(), |text, event| text + "\n" + &writer.line(event));
+        let (header, events) = file::read(&text).expect("a record");
+        Self { quirks: header.quirks.expect("quirks"), events, ..*self }
+    }
+
+    /// Its part of the summary, as a later command reads it, and its exit code.
+    fn judge(&self) -> (WireOutcome, u8) {
+        let mut observer = Observer::new().with_quirks(self.quirks).with_memory(self.memory);
+        self.events.iter().for_each(|event| observer.see(event));
+        let outcome = WatcherResults::of(&observer, "generated", None).outcome(&[]);
+        let outcome: WireOutcome =
+            serde_json::from_value(serde_json::json!(outcome)).expect("JSON");
+        let record = RunRecord { checked: vec![outcome.checked()], ..RunRecord::default() };
+        (outcome, record.decide().verdict.exit_code())
+    }
+}
+
+#[test]
+fn generated_evidence_of_a_correct_cluster_never_alarms_and_nearly_always_holds() {
+    let (mut runs, mut undecided) = (0, Vec::new());
+    for seed in seeds(200) {
+        let (outcome, code) = Run::generate(seed, None).0.recorded().judge();
+        assert_ne!(code, VIOLATED, "seed {seed}: {}", outcome.text());
+        runs += 1;
+        undecided.extend((code != HOLDS).then(|| (seed, outcome.verdict().1)));
+    }
+    println!("{} of {runs} runs are undecided", undecided.len());
+    assert!(undecided.len() * 50 <= runs, "of {runs} runs: {undecided:?}");
+}
+
+#[test]
+fn generated_evidence_of_an_illegal_act_is_never_a_pass() {
+    let mut acts = 0;
+    for seed in seeds(200) {
+        let (run, truth) = Run::generate(
+            seed,
+            bug(seed, &[Bug::AcceptOldLeader, Bug::VoteForBehind, Bug::LoseTail]),
+        );
+        let mut observer = Observer::new().with_quirks(run.quirks);
+        // Later ones may follow from the first, in a cluster that no model describes.
+        let Some(&(at, invariant)) = truth.illegal.first() else { continue };
+        for event in &run.events {
+            let before = observer.passed(invariant);
+            observer.see(event);
+            if matches!(event, Event::Seen(seen) if seen.at == at) {
+                assert_eq!(
+                    observer.passed(invariant),
+                    before,
+                    "seed {seed}: {invariant:?}: {event:?}"
+                );
+                acts += 1;
+            }
+        }
+    }
+    assert!(acts > 50, "{acts}");
+}
+
+#[test]
+fn generated_evidence_that_is_removed_from_a_violation_is_missed() {
+    let mut hidden = 0;
+    for seed in seeds(150) {
+        let ((run, _), dice) = (Run::generate(seed, bug(seed, &BUGS)), &mut Dice(seed));
+        let ((whole, _), removal) = (run.judge(), Removal::draw(dice));
+        let Some(alarm) = whole.alarms.first() else { continue };
+        let (rest, code) = run.without(removal, dice).recorded().judge();
+        let [before, after] =
+            [&whole, &rest].map(|wire| wire.invariants[alarm.invariant as usize].counts);
+        let is_named =
+            after.verdict() == CheckVerdict::NotMade || after.unjudged() > before.unjudged();
+        assert!(code != HOLDS || is_named, "seed {seed}: {removal:?} hides {alarm:?}: {after}");
+        hidden += u32::from(after.violated == 0);
+    }
+    assert!(hidden > 5, "{hidden}");
+}
+
+#[test]
+fn generated_evidence_or_a_guarantee_that_is_removed_creates_no_alarm() {
+    for seed in seeds(150) {
+        let ((run, _), dice) = (Run::generate(seed, None), &mut Dice(seed));
+        let (removal, kept) =
+            (Removal::draw(dice), [0, 80, 90, 90][raftq_common::number::to_usize(seed % 4)]);
+        let (outcome, code) = run.without(removal, dice).judge();
+        assert_ne!(code, VIOLATED, "seed {seed}: {removal:?}: {}", outcome.text());
+        let run = run.with_only(|_| dice.percent(kept));
+        let (outcome, code) = run.judge();
+        assert_ne!(code, VIOLATED, "seed {seed}: {:?}: {}", run.quirks, outcome.text());
+    }
+}
+
+#[test]
+fn generated_evidence_needs_only_the_guarantees_that_its_alarm_names() {
+    let mut alarms = 0;
+    for seed in seeds(100) {
+        let (run, _) = Run::generate(seed, bug(seed, &BUGS));
+        let Some(alarm) = run.judge().0.alarms.into_iter().next() else { continue };
+        let (_, code) = run.with_only(|word| alarm.rests_on.iter().any(|own| own == word)).judge();
+        assert_eq!(code, VIOLATED, "seed {seed}: {alarm:?}");
+        alarms += 1;
+    }
+    assert!(alarms > 20, "{alarms}");
+}
+
+/// Each of these was once assumed of a real system that does not give it.
+#[test]
+fn generated_evidence_exposes_a_guarantee_that_is_wrongly_declared() {
+    for wrong in ["calls_keep_order", "stands_in_new_term", "configurations_differ"] {
+        let free = (0..2_000).filter(|seed| !World::generated(*seed, None).1.guarantees.has(wrong));
+        let alarms = free.map(|seed| Run::generate(seed, None).0).flat_map(|mut run| {
+            run.quirks.guarantees =
+                Guarantees::of(|word| word == wrong || run.quirks.guarantees.has(word));
+            run.judge().0.alarms
+        });
+        assert!(alarms.flat_map(|alarm| alarm.rests_on).any(|word| word == wrong), "{wrong}");
+    }
+}
