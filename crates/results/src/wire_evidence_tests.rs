@@ -151,15 +151,21 @@ impl Run {
 
 #[test]
 fn generated_evidence_of_a_correct_cluster_never_alarms_and_nearly_always_holds() {
-    let (mut runs, mut undecided) = (0, Vec::new());
+    // Where acknowledgements do not show their request, a crash can look like a loss.
+    let [mut paired, mut unpaired] = [Vec::new(), Vec::new()];
     for seed in seeds(200) {
-        let (outcome, code) = Run::generate(seed, None).0.recorded().judge();
+        let run = Run::generate(seed, None).0.recorded();
+        let (outcome, code) = run.judge();
         assert_ne!(code, VIOLATED, "seed {seed}: {}", outcome.text());
-        runs += 1;
-        undecided.extend((code != HOLDS).then(|| (seed, outcome.verdict().1)));
+        let Guarantees { index_is_match, responds_in_order, .. } = run.quirks.guarantees;
+        let runs = if index_is_match || responds_in_order { &mut paired } else { &mut unpaired };
+        runs.extend(outcome.says_something().then_some((seed, code)));
     }
-    println!("{} of {runs} runs are undecided", undecided.len());
-    assert!(undecided.len() * 50 <= runs, "of {runs} runs: {undecided:?}");
+    for (runs, percent) in [(paired, 2), (unpaired, 15)] {
+        let undecided: Vec<_> = runs.iter().filter(|(_, code)| *code != HOLDS).collect();
+        println!("{} of {} runs are undecided", undecided.len(), runs.len());
+        assert!(undecided.len() * 100 < percent * runs.len(), "{undecided:?}");
+    }
 }
 
 #[test]

@@ -317,7 +317,7 @@ impl WireOutcome {
     #[must_use]
     pub fn checked(&self) -> Checked {
         let read = format!("{} messages, {}", self.coverage.messages, self.coverage.readable());
-        let (verdict, why) = self.verdict();
+        let (_, why) = self.verdict();
         let mut detail = match (self.alarms.as_slice(), why) {
             ([only], _) => only.said.clone(),
             ([first, more @ ..], _) => {
@@ -331,7 +331,7 @@ impl WireOutcome {
         } else if self.is_violated() && protocols::named(&self.protocol).is_err() {
             detail += RESTS_ON_DESCRIPTION;
         }
-        Checked::new(CheckName::Invariants, super::run_record::restored(verdict), detail)
+        Checked::new(CheckName::Invariants, self.ledger(), detail)
     }
 
     /// Why no invariant was tested.

@@ -178,6 +178,17 @@ fn the_same_voters_again_are_no_change() {
     assert!(!is_violated(&record, Invariant::OneChange));
 }
 
+/// Only the content of the last one is read.
+#[test]
+fn two_records_of_voters_in_one_append_may_be_the_same() {
+    let mut record = Record::read();
+    let mut appends = record.all(Kind::Append).map(|seen| &mut seen.message.member_changes);
+    let changes = appends.rfind(|changes| changes.last().is_some()).expect("a change");
+    changes.push(changes.indexes().last().expect("its index") + 1, changes.last());
+    changes.push(changes.indexes().last().expect("its index") + 1, changes.last());
+    assert!(!is_violated(&record, Invariant::OneChange));
+}
+
 /// Requests name the directory 1, and each fetch what `of_fetch` says.
 fn with_directories(of_fetch: impl Fn(&Seen) -> u64) -> Record {
     let mut record = Record::read();

@@ -85,6 +85,11 @@ impl Accusations {
         self.matched >= MATCHED_MIN
     }
 
+    /// Whether a response has had a match index.
+    pub(super) const fn has_indexes(&self) -> bool {
+        self.matched > 0
+    }
+
     pub(super) const fn has_marks(&self) -> bool {
         self.has_marks
     }

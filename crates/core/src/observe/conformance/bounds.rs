@@ -51,8 +51,10 @@ pub(super) struct Node {
     entered: Option<Arc<Seen>>,
     /// What it has acknowledged last. That survives a restart.
     pub(super) stored: Option<Promise>,
-    /// What it may have acknowledged beyond that, in a response that does not show it.
+    /// What it seems to have acknowledged beyond that, in a response that does not show it.
     pub(super) possible: Option<Promise>,
+    /// The most that such responses can have acknowledged.
+    pub(super) utmost: Option<Promise>,
     pub(super) repair: Repair,
     /// What it has shown of its log as a candidate or a leader. That need not be stored.
     pub(super) shown: Option<Promise>,

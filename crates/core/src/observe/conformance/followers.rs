@@ -51,7 +51,9 @@ pub(super) fn response(cluster: &mut Cluster, sent: &Sent, judge: &mut Judge<'_,
         let [least, most] = match matched {
             Some(_) if is_beyond || cluster.has_other_indexes => [None; 2],
             Some(_) => [matched.filter(|_| is_trusted), matched],
-            None if requests.is_empty() && has_no_entries => [None; 2],
+            // Where other responses have an index, this one answers a heartbeat.
+            None if requests.len() != 1 && judge.accusations.has_indexes() => [None; 2],
+            None if requests.is_empty() && message.kind == Kind::HeartbeatResponse => [None; 2],
             None => requested(cluster, term, judge),
         };
         if let Some(index) = least.filter(|index| *index > 0 && sent.term == Some(term)) {
@@ -60,9 +62,11 @@ pub(super) fn response(cluster: &mut Cluster, sent: &Sent, judge: &mut Judge<'_,
         if let Some(progress) = cluster.progress(term, sent.from) {
             progress.shown = progress.shown.max(least.or(matched).unwrap_or(0));
         }
-        if let Some(most) = most.filter(|_| most > least || sent.term != Some(term)) {
-            let index = message.index.filter(|_| is_last).unwrap_or(most).min(most).min(delivered);
-            may_acknowledge(cluster, sent, Position { index, term });
+        let is_of_heartbeat = most.is_none()
+            && (has_no_entries || (requests.len() == 1 && !has_content(&requests[0])));
+        if !is_of_heartbeat && (least.is_none() || most > least || sent.term != Some(term)) {
+            let likely = most.min(message.index.filter(|_| is_last).or(most));
+            may_acknowledge(cluster, sent, term, likely, delivered);
             judge.require(Invariant::KeepsEntries);
         }
     } else if message.granted.is_none() && !has_no_entries {
@@ -92,13 +96,24 @@ fn requested(cluster: &mut Cluster, term: u64, judge: &Judge<'_, '_>) -> [Option
     [ends.clone().min().flatten(), ends.max().flatten()]
 }
 
-/// A follower may have confirmed the log of a term's leader up to an index.
-fn may_acknowledge(cluster: &mut Cluster, sent: &Sent, Position { index, term }: Position) {
-    if sent.term.is_none_or(|own| own == term) {
-        let promise =
-            Promise { entry: cluster.entry(term, index), term, seen: Arc::clone(&sent.seen) };
-        cluster.nodes.entry(sent.from).or_default().possible = Some(promise);
-    }
+/// A follower has confirmed some part of what a term's leader has `delivered` to it.
+fn may_acknowledge(
+    cluster: &mut Cluster,
+    sent: &Sent,
+    term: u64,
+    likely: Option<u64>,
+    delivered: u64,
+) {
+    let up_to = |index: u64| Promise {
+        entry: cluster.entry(term, index.min(delivered)),
+        term,
+        seen: Arc::clone(&sent.seen),
+    };
+    let possible = likely.filter(|_| sent.term.is_none_or(|own| own == term)).map(up_to);
+    let utmost = up_to(delivered);
+    let node = cluster.nodes.entry(sent.from).or_default();
+    node.possible = possible.or(node.possible.take());
+    node.utmost = node.utmost.take().filter(|known| known.term > term).or(Some(utmost));
 }
 
 /// A fetch shows the last entry of its sender. It acknowledges that entry to the leader of its
@@ -162,7 +177,9 @@ fn acknowledge(
         judge.check(cluster, Act::AcceptsBehind { term, base: &base });
     }
     let node = cluster.nodes.entry(sent.from).or_default();
-    node.possible.take_if(|possible| (possible.term, possible.entry.index) <= (term, index));
+    for unsure in [&mut node.possible, &mut node.utmost] {
+        unsure.take_if(|known| (known.term, known.entry.index) <= (term, index));
+    }
     let life = |seen: &Seen| judge.context.lives.place(seen).life;
     let is_older = |known: &Promise| {
         (known.term, known.entry.index) < (term, index) || life(&known.seen) < life(&sent.seen)
@@ -181,6 +198,7 @@ fn refuse(cluster: &mut Cluster, sent: &Sent, term: u64, judge: &mut Judge<'_, '
     let quirks = judge.context.quirks;
     // This may be the response to the request that an earlier one was taken to accept.
     cluster.nodes.entry(sent.from).or_default().possible.take_if(|possible| possible.term == term);
+    cluster.progress(term, sent.from)?.latest_end = None;
     let index = sent.seen.message.index.filter(|it| *it > 0 && sent.term == Some(term))?;
     if quirks.guarantees.refusal_names_previous {
         judge.check(cluster, Act::RefusesBehind { term, index });

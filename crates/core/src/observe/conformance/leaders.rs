@@ -155,24 +155,28 @@ fn change_members(cluster: &mut Cluster, sent: &Sent, entry: Position, judge: &m
         return;
     };
     let before = leader.change.replace((entry.index, Arc::clone(&sent.seen)));
+    let is_second = before.is_some();
     let before = before.filter(|(index, earlier)| {
         judge.context.quirks.guarantees.configurations_differ
-            || !has_same_voters(earlier, *index, &sent.seen)
+            || has_other_voters(earlier, *index, &sent.seen)
     });
     let commit = sent.seen.message.commit.map(|commit| commit.max(leader.commit));
     if let Some((before, commit)) = before.as_ref().zip(commit) {
         judge.check(cluster, Act::ChangesMembers { entry, before, commit });
+    } else if is_second {
+        judge.require(Invariant::OneChange);
     }
     let changes = sent.seen.message.member_changes;
     let content = changes.last().filter(|_| changes.indexes().last() == Some(entry.index));
     directory_ids::change(cluster, sent, content);
 }
 
-/// Whether a message only repeats the voters that an earlier one has at an index. KRaft does so to
+/// Whether a message shows other voters than an earlier one has at an index. KRaft repeats them to
 /// update their endpoints, and may not wait for a commit.
-fn has_same_voters(earlier: &Seen, index: u64, later: &Seen) -> bool {
+fn has_other_voters(earlier: &Seen, index: u64, later: &Seen) -> bool {
     let [then, now] = [earlier, later].map(|seen| seen.message.member_changes);
-    then.indexes().last() == Some(index) && then.last().is_some() && then.last() == now.last()
+    then.indexes().last() == Some(index)
+        && then.last().zip(now.last()).is_some_and(|(then, now)| then != now)
 }
 
 /// Counts the appends with which a leader responds to refusals.

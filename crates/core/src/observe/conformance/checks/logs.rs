@@ -196,9 +196,11 @@ fn compare(
     what: impl Fn() -> String,
     seems_later: bool,
 ) -> Judgement {
+    let utmost = facts.cluster.nodes.get(&facts.sent.from).and_then(|node| node.utmost.as_ref());
+    let has_all = utmost.is_none_or(|utmost| !is_lost(utmost.entry, utmost));
     Judgement::worst(promises(facts, facts.sent.from).map(|Binding { promise, kept, doubt }| {
         let doubt = match (is_lost(kept, promise), is_before(promise, facts)) {
-            (false, true) => return Judgement::Passed,
+            (false, true) => return Judgement::passed_if(has_all),
             (false, false) => return Judgement::NotApplicable,
             (true, true) => doubt,
             (true, false) if seems_later && doubt.is_none() => Some(UNORDERED),
