@@ -199,8 +199,10 @@ impl World {
             .any(|(led, all)| Some(*led) > message.term && all.contains(&from));
         let illegal = (is_accepted && message.term < answer.term && !leads_again)
             .then_some(Invariant::AcceptsLeader);
-        let acknowledged =
-            entries.last().map(|entry| entry.at).filter(|at| is_accepted && at.term == before);
+        let acknowledged = entries
+            .last()
+            .map(|entry| entry.at)
+            .filter(|at| is_accepted && at.term == before && answer.index == Some(at.index));
         let shown = self.shown_response(to, message, answer, before).unwrap_or(shown);
         self.put(
             to,
