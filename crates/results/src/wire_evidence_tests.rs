@@ -102,12 +102,12 @@ impl Run {
             match (removal, message.kind) {
                 (Removal::Messages(of), _) if dice.below(of) == 0 => *event = missed,
                 (Removal::ResponsesOf(node), kind) if kind.is_response() && *from == Some(node) => {
-                    *event = missed
+                    *event = missed;
                 }
                 (Removal::Index, _) => message.index = None,
                 (Removal::Granted, Kind::AppendResponse) => message.granted = None,
                 (Removal::Last, Kind::VoteRequest | Kind::PreVoteRequest) => {
-                    message.previous = None
+                    message.previous = None;
                 }
                 (Removal::Commit, _) => message.commit = None,
                 _ => {}

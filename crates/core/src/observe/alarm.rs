@@ -109,7 +109,7 @@ impl Alarms {
         let evidence = evidence.iter().map(|&seen| seen.clone()).collect();
         let alarm = Alarm::new(invariant, evidence, said());
         let rests_on = premises::of(invariant, &alarm.evidence, self.quirks.guarantees);
-        self.list.push(Alarm { key, rests_on, ..alarm });
+        self.list.push(Alarm { rests_on, key, ..alarm });
         true
     }
 }

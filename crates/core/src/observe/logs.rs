@@ -394,7 +394,7 @@ impl Logs {
             let fact = store.of_leader(self.id, commit, term);
             match fact.filter(|fact| context.lives.is_same_process(&fact.seen, keep.seen)) {
                 Some(fact) if fact.term < term => {
-                    counted_earlier(rising, commit, fact, keep.seen, context)
+                    counted_earlier(rising, commit, fact, keep.seen, context);
                 }
                 Some(_) => context.alarms.record(Invariant::CommitsOwnTerm, Outcome::Passed),
                 None => context.alarms.record(Invariant::CommitsOwnTerm, Outcome::Unknown),

@@ -28,7 +28,7 @@ impl World {
                 }
             }
             Kind::AppendResponse if self.looks(Look::Fetching) => {
-                self.serve_fetch(from, to, message)
+                self.serve_fetch(from, to, message);
             }
             Kind::AppendResponse | Kind::HeartbeatResponse => {
                 self.receive_answer(from, to, message);

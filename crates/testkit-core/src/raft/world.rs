@@ -168,7 +168,7 @@ impl World {
             0..20 | 220..226 | 250..265 | 285..290
                 if self.quirks.is_some() && (self.now / 400) % 2 == 1 =>
             {
-                self.deliver()
+                self.deliver();
             }
             0..20 => {
                 self.campaign(node);

@@ -104,7 +104,9 @@ fn a_comparison_with_a_forgotten_entry_is_counted() {
     let script = acknowledged(0) + "n1>n3 append 2 at 2/2 + 3/2b";
     let [all, little] = [1 << 20, 2_000].map(|bytes| {
         let mut observer = Observer::new().with_quirks(STRICT).with_memory(bytes);
-        events(&script.replace("; ", "\n")).iter().for_each(|event| observer.see(event));
+        for event in events(&script.replace("; ", "\n")) {
+            observer.see(&event);
+        }
         observer.finish().counts[Invariant::LogMatching as usize]
     });
     assert_eq!([all.violated, all.unknown, little.violated, little.unknown], [1, 0, 0, 2]);
