@@ -199,11 +199,17 @@ fn a_directory_holds_only_if_it_is_whole_and_its_run_had_no_objection() {
     for name in ["history.jsonl", "wire.jsonl", "summary.json"] {
         check(&|run| std::fs::remove_file(run.join(name)).expect("a file"), 2, "is missing");
     }
-    let violate = |run: &Path| {
-        let text = std::fs::read_to_string(run.join("summary.json")).expect("a summary");
-        let slow = r#""findings": [{ "check": "available", "verdict": "violated", "detail": "" },"#;
-        std::fs::write(run.join("summary.json"), text.replace(r#""findings": ["#, slow))
-            .expect("a file");
-    };
-    check(&violate, 1, "as the run found: available");
+    for (finding, code) in [
+        (r#""check": "available", "verdict": "violated""#, 1),
+        (r#""check": "test", "verdict": "violated""#, 1),
+        (r#""check": "invariants", "verdict": "undecided", "counts": { "missing": 1 }"#, 2),
+    ] {
+        let add = |run: &Path| {
+            let text = std::fs::read_to_string(run.join("summary.json")).expect("a summary");
+            let more = format!(r#""findings": [{{ {finding}, "detail": "its objection" }},"#);
+            std::fs::write(run.join("summary.json"), text.replace(r#""findings": ["#, &more))
+                .expect("a file");
+        };
+        check(&add, code, "its objection");
+    }
 }

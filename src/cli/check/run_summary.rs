@@ -13,7 +13,10 @@ use std::path::Path;
 /// Why the run that wrote this record has not trusted its `verdict`. It could ask the nodes, and
 /// knew which of them had run or lost their data.
 pub(super) fn doubt_of_messages(record: &Path, verdict: CheckVerdict) -> Option<String> {
-    let run = StoredRun::at(record.parent().filter(|_| record.ends_with(WIRE))?);
+    let run = StoredRun::at(record.parent()?);
+    if !record.ends_with(run.messages_name()) {
+        return None;
+    }
     let findings = match SessionSummary::read(&run.summary_text().ok()?) {
         Ok(session) => session.findings,
         Err(_) => run.summary().ok()?.findings,

@@ -5,6 +5,7 @@ mod clients;
 mod evidence;
 mod limits;
 mod nodes;
+mod situations;
 mod wire;
 
 use raftq_testkit::experiment::{Ran, root, run_text};
