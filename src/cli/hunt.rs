@@ -90,7 +90,8 @@ pub(super) struct RetestArgs {
     /// Use this adapter instead of that of each find
     #[arg(long, value_name = "NAME")]
     adapter: Option<String>,
-    /// Make exactly N runs of each find, to measure its rate [default: until it is decided]
+    /// Make N runs of each find, to measure its rate; stretched runs follow if they show a fix
+    /// [default: until it is decided]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=1000))]
     runs: Option<u64>,
     /// Directory for junit.xml, retest.json and the evidence [default: a new one in runs/]

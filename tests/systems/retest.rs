@@ -62,7 +62,7 @@ fn a_hunt_that_goes_on_after_a_fix_proves_it_first() {
     edit(&server, &other, START);
     let find = at.join(run).join("shrunk/scenario.yaml");
     edit(&find, "step 1 acted", "step 1 came");
-    must_say(at, "retest h --runs 1", 2, "a round went without `step 1 came`");
+    must_say(at, "retest h --runs 1", 2, "the event of `step 1` did not occur");
     edit(&find, "step 1 came", "step 9 acted");
     must_say(at, "retest h", 4, "`step 9 acted` fits no step");
     edit(&find, "5 of 5", "6 of 5");

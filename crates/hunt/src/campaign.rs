@@ -1,7 +1,7 @@
 //! `raftq hunt`: runs one plan after the other, and keeps the violations.
 
 mod confirm;
-mod record;
+pub(crate) mod record;
 mod repeated_finds;
 mod resume;
 
@@ -9,9 +9,10 @@ use super::fault::{self, Fault};
 use super::finds::Known;
 use super::jobs::Jobs;
 use super::move_choice::MoveSelection;
-use super::runs::{Ended, Runs, violated};
+use super::runs::{Ended, Runs};
 use super::space::{Plan, Space};
 use super::state::{State, whole_line};
+use super::symptom::violated;
 use super::{episodes, page, pairs, survey};
 use confirm::Suspicions;
 use fastrand::Rng;
@@ -373,6 +374,7 @@ impl Hunt {
                 })
             }
             Ok(summary) if self.running.is_some() || violated(summary).next().is_some() => None,
+            Ok(summary) if !summary.suspects().is_empty() => None,
             Ok(_) => {
                 let has_failed = |fact: &Fact| match fact {
                     Fact::Done { action, failed, .. } => *failed && action == "clock",

@@ -1,7 +1,7 @@
 //! A sequence diagram in text: the faults, the messages that changed roles or logs, and the
 //! operations that prove a violation.
 
-use super::runs::violated;
+use super::symptom::violated;
 use raftq_common::text::shown;
 use raftq_core::observe::Event;
 use raftq_core::wire::Kind;

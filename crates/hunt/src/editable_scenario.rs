@@ -3,7 +3,6 @@
 use super::episodes::{self, Written};
 use super::yaml;
 use raftq_common::Error;
-use raftq_core::rules::duration;
 use raftq_core::rules::table::steps::STEPS_MAX;
 use raftq_harness::history::shape::text;
 use raftq_scenario::Find;
@@ -11,6 +10,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use std::ops::Range;
 use std::path::Path;
+
+pub(super) use super::written_time::Time;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
@@ -48,6 +49,7 @@ pub(super) struct Load {
     pub(super) workload: Option<String>,
     pub(super) clients: Option<Count>,
     pub(super) keys: Option<Count>,
+    pub(super) timeout: Option<Time>,
     #[serde(flatten)]
     rest: Map<String, Value>,
 }
@@ -77,10 +79,6 @@ pub(super) struct Timed {
 #[serde(from = "Value")]
 pub(super) struct Count(String);
 
-/// A duration, a range, or a word such as `switch`.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(super) struct Time(pub(super) String);
-
 impl From<Value> for Count {
     fn from(written: Value) -> Self {
         Self(text(&written))
@@ -94,18 +92,6 @@ impl Count {
 
     pub(super) fn get(&self) -> Option<u64> {
         self.0.parse().ok()
-    }
-}
-
-impl Time {
-    pub(super) fn of(ms: u64) -> Self {
-        Self(text(&yaml::millis(ms)))
-    }
-
-    /// Of a range, its middle.
-    pub(super) fn ms(&self) -> Option<u64> {
-        let (low, high) = self.0.split_once("..").unwrap_or((&self.0, &self.0));
-        Some(duration(low).ok()?.0.midpoint(duration(high).ok()?.0) / 1_000_000)
     }
 }
 

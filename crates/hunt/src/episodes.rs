@@ -1,12 +1,14 @@
 //! Makes the steps of a scenario fewer: whole episodes, and single steps.
 
 use super::step::one_or_list;
+use super::written_time::Time;
 use super::yaml;
 use raftq_results::facts::Fact;
 use raftq_results::stored_run::StoredRun;
 use serde_json::{Map, Value, json};
 use std::ops::Range;
 use std::path::Path;
+use std::time::Duration;
 
 /// A step of any scenario, also one that a user has written.
 #[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
@@ -73,6 +75,14 @@ impl Written {
     }
 }
 
+impl Parts {
+    /// The key and the length of its wait, unless that is the limit of a check.
+    fn wait(&self) -> Option<(&'static str, Time)> {
+        let time = |key| Some((key, Time(self.rest.get(key)?.as_str()?.into())));
+        time("for").or_else(|| time("within")).filter(|_| self.expects.is_none())
+    }
+}
+
 impl From<Value> for Written {
     fn from(step: Value) -> Self {
         Self::read(&step)
@@ -92,6 +102,21 @@ fn change(steps: &mut [Written], change: impl Fn(&mut Parts)) {
             change(parts);
         }
     }
+}
+
+/// How long each step waits at most, if it has a time that is no limit of a check.
+pub(super) fn waits(steps: &[Written]) -> impl Iterator<Item = Time> {
+    steps.iter().filter_map(|step| Some(step.parts()?.wait()?.1))
+}
+
+/// Changes each of the [`waits`].
+pub(super) fn change_waits(steps: &mut [Written], changed: impl Fn(Duration) -> Duration) {
+    change(steps, |step| {
+        if let Some((key, mut time)) = step.wait() {
+            time.change(&changed);
+            step.rest.insert(key.into(), time.0.into());
+        }
+    });
 }
 
 /// Lets steps only wait for the commits that they expect, so that any of them can be left out.

@@ -1,9 +1,14 @@
 //! Finds and reads the files of finds.
 
 use crate::editable_scenario::EditableScenario;
+use crate::needs;
+use crate::stretch::STRETCHES;
+use crate::symptom::word;
+use crate::{survivable, yaml};
 use raftq_common::Error;
+use raftq_common::check::CheckName;
 use raftq_common::text::shown;
-use raftq_core::rules::Source;
+use raftq_core::rules::{Report, Source};
 use raftq_core::wire::protocols::MOST_GENERAL;
 use raftq_core::yaml::diagnostic::{FileId, Sink};
 use raftq_core::yaml::document;
@@ -20,13 +25,38 @@ pub(crate) struct FindFile {
     pub(crate) path: PathBuf,
     pub(crate) find: Find,
     pub(crate) scenario: EditableScenario,
+    /// The scenario with ever longer durations.
+    pub(crate) stretched: Vec<EditableScenario>,
+    /// Whether a correct system may be unsafe if its faults last longer.
+    pub(crate) destroys_data: bool,
+    /// The names in `violates` that a trial has to check, whatever the others say.
+    pub(crate) expected: Vec<String>,
+    /// Why no run with this adapter can show a fix.
+    pub(crate) unprovable: Option<String>,
 }
 
 impl FindFile {
     /// `None` for a scenario without that key.
     pub(crate) fn read(path: &Path, replace: &Replacements) -> Result<Option<Self>, Error> {
-        let (mut scenario, _) = Scenario::load(path, replace)?;
-        let Some(find) = scenario.find.take() else { return Ok(None) };
+        let source = Source::read(path).map_err(|wrong| Report::without_place(vec![wrong]))?;
+        let written = Scenario::adapter_in(&source, path, &Replacements::default())?;
+        let (mut scenario, _) = Scenario::from_source(source, path, replace)?;
+        let Some(mut find) = scenario.find.take() else { return Ok(None) };
+        if let Some(used) = &replace.adapter {
+            let written = of_scenario(&written, path);
+            if find.variants.is_empty() {
+                find.variants = needs::settings(&written, used);
+            }
+            if find.evidence.is_empty() && find.violates == [CheckName::Replicas.word()] {
+                find.evidence = needs::dropped_comparisons(&written, used);
+            }
+        }
+        Self::new(path, find, scenario).map(Some)
+    }
+
+    pub(crate) fn new(path: &Path, mut find: Find, mut scenario: Scenario) -> Result<Self, Error> {
+        find.violates = find.violates.iter().map(|name| word(name)).collect();
+        let unprovable = needs::missing_variants(&find.variants, &scenario.adapter);
         scenario.adapter = in_full(&of_scenario(&scenario.adapter, path));
         let table = scenario.rehearse(Some(MOST_GENERAL))?.table;
         let names = table.steps.all.iter().map(|it| &it.name);
@@ -47,12 +77,34 @@ impl FindFile {
         if tree["steps"].is_array() && tree["optional_steps"].is_null() {
             tree["optional_steps"] = false.into();
         }
-        Ok(Some(Self { path: path.into(), find, scenario: EditableScenario::read(&tree)? }))
+        let written = EditableScenario::read(&tree)?;
+        let expected = find.violates.iter().filter(|name| needs::is_expected(name, &scenario));
+        Ok(Self {
+            path: path.into(),
+            stretched: stretched(&find, &written, &scenario),
+            destroys_data: survivable::breaks_assumptions(&table),
+            expected: expected.cloned().collect(),
+            scenario: written,
+            find,
+            unprovable,
+        })
     }
 
     pub(crate) fn name(&self) -> String {
         shown(&self.find.name.clone().unwrap_or_else(|| self.find.violates.join(", "))).into_owned()
     }
+}
+
+/// The stretched scenarios of a find, without those that exceed a limit of scenario files.
+fn stretched(find: &Find, written: &EditableScenario, meant: &Scenario) -> Vec<EditableScenario> {
+    use CheckName::{Available, Downtime, Elections};
+    // Any system violates these if its faults last long enough.
+    let measures_faults = |check: &CheckName| find.violates.iter().any(|name| name == check.word());
+    if [Available, Downtime, Elections].iter().any(measures_faults) {
+        return Vec::new();
+    }
+    let all = STRETCHES.iter().map(|stretch| stretch.apply(written, meant));
+    all.filter(|scenario| yaml::load(&scenario.json()).is_ok()).collect()
 }
 
 /// The finds in a file or below a directory, and the scenarios there that are none.
@@ -101,4 +153,39 @@ fn may_be_scenario(path: &Path) -> bool {
     is_scenario(&source)
         || source.text().contains("violates")
         || document::read(source.text(), FileId::Rules, &mut Sink::default()).is_none()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn unprovable(find: &str, cluster: &str, adapter: Option<&str>) -> Option<String> {
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        let text = format!(
+            "find: {{ violates: durable{find} }}\ncluster: {{ {cluster} }}\nrules: []\nlasts: 1s"
+        );
+        std::fs::write(&file, text).expect("it is written");
+        let replace = Replacements { adapter: adapter.map(Into::into), ..Replacements::default() };
+        FindFile::read(file.path(), &replace).expect("it is valid").expect("a find").unprovable
+    }
+
+    #[test]
+    fn a_fix_may_have_another_release_but_needs_the_other_variants() {
+        for cluster in ["adapter: 'etcd:3.5:small-log'", "adapter: etcd, variant: small-log"] {
+            assert_eq!(unprovable("", cluster, None), None);
+            assert_eq!(unprovable("", cluster, Some("etcd:small-log:v3.7")), None);
+            let why = unprovable("", cluster, Some("etcd:v3.7")).expect("a variant is missing");
+            assert!(why.contains("--adapter etcd:v3.7:small-log,"), "{why}");
+        }
+        assert!(unprovable(", variants: small-log", "adapter: etcd", None).is_some());
+    }
+
+    #[test]
+    fn each_shipped_find_can_be_stretched() {
+        let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../finds");
+        let (all, _) = collect(&directory, &Replacements::default()).expect("the finds");
+        for file in all {
+            assert_eq!(file.stretched.len(), STRETCHES.len(), "{}", file.path.display());
+        }
+    }
 }

@@ -7,10 +7,9 @@ use super::find_file;
 use super::moves::message_of;
 use super::pairs::attempt::begun_pairs;
 use super::pairs::evidence::last_file_operations;
-use super::runs::violated;
 use super::situations::Observations;
 use super::space::Plan;
-use super::symptom::{Symptom, evidence_of, is_about_time, is_within};
+use super::symptom::{Symptom, evidence_of, is_about_time, is_within, violated};
 use raftq_common::Error;
 use raftq_experiment::notes::IN_MEMORY;
 use raftq_harness::{input, text};
@@ -72,21 +71,28 @@ pub(super) struct ViolatingRun {
     /// Why it does not count as a find, if it does not.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(super) doubt: String,
+    /// Whether its run has only a doubt, and no proof of this violation.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_unproven: bool,
 }
 
 impl ViolatingRun {
-    /// The violation of a run, if it has one.
+    /// The violation of a run, if it has one. A `doubt` takes its place.
     pub(super) fn of(
-        (run, summary): (StoredRun<'_>, &Summary),
+        run: StoredRun<'_>,
+        summary: &Summary,
+        doubt: Option<Symptom>,
         plan: &Plan,
         shown: &Observations,
         number: u64,
     ) -> Option<Self> {
-        let first = violated(summary).next()?;
-        let checks: BTreeSet<&str> = violated(summary).map(|it| it.check.as_str()).collect();
+        let (is_unproven, doubted_at) = (doubt.is_some(), doubt.as_ref().and_then(|one| one.at));
+        let symptoms = doubt.map_or_else(|| Symptom::all(summary), |doubt| vec![doubt]);
+        let first = if is_unproven { &symptoms[0].check } else { &violated(summary).next()?.check };
+        let checks: BTreeSet<&str> = symptoms.iter().map(|one| one.check.as_str()).collect();
         let alarm = summary.network.wire.iter().flat_map(|wire| &wire.alarms).next();
         let earliest = checks.iter().filter_map(|check| Some((time_of(summary, check)?, *check)));
-        let (end, check) = earliest.min().unwrap_or((u64::MAX, &first.check));
+        let (end, check) = earliest.min().unwrap_or((doubted_at.unwrap_or(u64::MAX), first));
         let evidence = evidence_of(summary, check);
         // An operation without a response may have begun many episodes earlier.
         let answered = evidence.iter().flat_map(|it| &it.lines).filter(|it| it.end.is_some());
@@ -109,9 +115,8 @@ impl ViolatingRun {
         let facts: Vec<_> = run.facts().filter(|it| span.contains(&it.run_ns)).collect();
         moves.retain(|name| plan.pairs.is_empty() && was_read(name));
         moves.extend(begun_pairs(&plan.pairs, &facts, end));
-        let symptoms = Symptom::all(summary);
         let brief = |it: Symptom| (it.name, it.detail.lines().next().unwrap_or_default().into());
-        let word = first.check.replace(|c: char| !c.is_ascii_alphanumeric(), "-");
+        let word = first.replace(|c: char| !c.is_ascii_alphanumeric(), "-");
         Some(Self {
             name: format!("{number}-{word}"),
             checks: Vec::from_iter(checks).join(", "),
@@ -119,6 +124,7 @@ impl ViolatingRun {
             symptoms: symptoms.into_iter().map(brief).collect(),
             forgets: forgets(summary, &after),
             doubt: String::new(),
+            is_unproven,
             seconds: 0.0,
             moves,
             files: last_file_operations(facts.into_iter()),

@@ -8,7 +8,7 @@
 //! campaign/           confirms and retests them
 //! program_files.rs    whether the program has changed
 //! state.rs            what it has done and learnt;  page.rs  the same as a page
-//! symptom.rs          what a run has violated
+//! symptom.rs          what a run has violated;  doubts.rs  what it may have
 //! blame.rs            which fault has led to that
 //! finds.rs            which violations are one bug, and which are known
 //! jobs.rs             how many runs fit on the host
@@ -26,11 +26,12 @@
 //! editable_scenario.rs  a scenario that is being changed;  candidates.rs  runs several of them
 //! trigger.rs          what has happened in the rounds that failed
 //! retest/             whether a find is fixed;  find_file.rs  reads one
+//! needs.rs            the evidence that a fix needs;  stretch.rs  its runs with longer faults
 //! violation_rate.rs   whether one of them is as good as the last
 //! survivable.rs       which faults a correct system survives
 //! diagram.rs          the messages and calls that led to a violation
 //! runs.rs             runs in parallel
-//! yaml.rs             writes scenarios
+//! yaml.rs             writes scenarios;  written_time.rs  a time in one
 //! ```
 
 #![cfg_attr(not(test), warn(clippy::cast_possible_truncation))]
@@ -40,15 +41,21 @@ mod blame;
 pub mod campaign;
 mod candidates;
 mod diagram;
+mod doubts;
 mod editable_scenario;
 mod episodes;
 mod fault;
 mod find_file;
 pub mod finds;
+#[cfg(test)]
+mod generated_evidence;
+#[cfg(test)]
+mod generated_runs;
 mod jobs;
 mod loads;
 pub mod move_choice;
 mod moves;
+mod needs;
 mod page;
 mod pairs;
 mod program_files;
@@ -62,12 +69,14 @@ pub mod snapshot_check;
 mod space;
 mod state;
 mod step;
+mod stretch;
 pub mod survey;
 mod survivable;
 mod symptom;
 mod target_messages;
 mod trigger;
 mod violation_rate;
+mod written_time;
 mod yaml;
 
 pub use fault::names as fault_names;

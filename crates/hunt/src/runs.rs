@@ -1,6 +1,7 @@
 //! Several runs at a time, each a `raftq run` of its own.
 
-use super::yaml;
+use super::symptom::violated;
+use super::{doubts, yaml};
 use nix::sys::signal::Signal;
 use raftq_common::Error;
 use raftq_common::clock::{interrupted, now, pause, since};
@@ -25,8 +26,7 @@ use raftq_results::facts::Fact;
 use raftq_results::outcome::{BAD_INPUT, ENVIRONMENT};
 use raftq_results::recipe::Recipe;
 use raftq_results::stored_run::StoredRun;
-use raftq_results::verdict_stored::{Finding, Summary};
-use raftq_results::verdicts::CheckVerdict;
+use raftq_results::verdict_stored::Summary;
 use raftq_scenario::Load;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -77,6 +77,7 @@ pub(super) struct Runs<T> {
 
 /// A run that is under way.
 struct Run {
+    number: u64,
     process: Process,
     directory: PathBuf,
     began: Duration,
@@ -89,6 +90,8 @@ struct Run {
 
 /// A run that has ended. Dropping this removes its files.
 pub(super) struct Ended {
+    /// Its place in the order of the starts.
+    pub(super) number: u64,
     directory: PathBuf,
     /// The host that has made it, if not this one.
     pub(super) host: Option<String>,
@@ -131,6 +134,11 @@ impl<T> Runs<T> {
         self.running.len() + self.ordered.len()
     }
 
+    /// The number of the run that was started last.
+    pub(super) const fn last_number(&self) -> u64 {
+        self.started
+    }
+
     /// From now on the agents of a fleet make the runs, so many at a time each.
     pub(super) fn use_fleet(&mut self, fleet: Settings, jobs: Option<u8>) -> Result<(), Error> {
         let unreached = |error| Error { code: ENVIRONMENT, ..error };
@@ -160,7 +168,15 @@ impl<T> Runs<T> {
         launch.env.push(pinned::variable());
         let process = Process::spawn(launch)?;
         let (began, overdue_in) = (now(), None);
-        let run = Run { process, directory, began, timeout, overdue_in, counted: (began, 0) };
+        let run = Run {
+            number: self.started,
+            process,
+            directory,
+            began,
+            timeout,
+            overdue_in,
+            counted: (began, 0),
+        };
         self.running.push((tag, run));
         Ok(())
     }
@@ -193,7 +209,7 @@ impl<T> Runs<T> {
         };
         let (tag, mut run) = self.running.swap_remove(i);
         let result = run.result(&self.directory.with_file_name(REFUSED));
-        Some((tag, Ended { directory: run.directory, host: None, result }))
+        Some((tag, Ended { number: run.number, directory: run.directory, host: None, result }))
     }
 
     /// The episodes that the runs on this host have ended so far.
@@ -209,9 +225,9 @@ impl<T> Runs<T> {
         } else {
             "it was ended after its time limit"
         };
-        let result = summary.filter(|it| code.is_some() || violated(it).next().is_some());
+        let result = summary.filter(|summary| code.is_some() || is_alarming(&directory, summary));
         let result = result.ok_or_else(|| Error::new(format!("{host}: {}", shown(why.trim_end()))));
-        Ended { directory, host: Some(host), result }
+        Ended { number, directory, host: Some(host), result }
     }
 
     /// Has the runs on this host judge what they have so far.
@@ -287,7 +303,7 @@ impl Run {
         let summary = StoredRun::at(&self.directory.join("run")).summary().ok();
         if let Some(phase) = &self.overdue_in {
             // What it has found until then counts.
-            return summary.filter(|it| violated(it).next().is_some()).ok_or_else(|| {
+            return summary.filter(|summary| is_alarming(&self.directory, summary)).ok_or_else(|| {
                 let limit = self.timeout.as_secs_f64();
                 Error::with_hint(
                     format!(
@@ -309,6 +325,11 @@ impl Run {
             })
         })
     }
+}
+
+/// Whether a run has a violation or a doubt, which count even after its time limit.
+fn is_alarming(directory: &Path, summary: &Summary) -> bool {
+    violated(summary).next().is_some() || !doubts::all(&directory.join("run"), summary).is_empty()
 }
 
 /// Twice the time that a run of the scenario takes if every step reaches its own limit.
@@ -358,6 +379,11 @@ impl<T> Drop for Runs<T> {
 }
 
 impl Ended {
+    #[cfg(test)]
+    pub(super) fn without_files(result: Result<Summary, Error>) -> Self {
+        Self { number: 0, directory: "/dev/null/no-run".into(), host: None, result }
+    }
+
     /// The directory of the run.
     pub(super) fn run(&self) -> PathBuf {
         self.directory.join("run")
@@ -402,10 +428,6 @@ impl Drop for Ended {
     fn drop(&mut self) {
         let _ = fs::remove_dir_all(&self.directory);
     }
-}
-
-pub(super) fn violated(summary: &Summary) -> impl Iterator<Item = &Finding> {
-    summary.findings.iter().filter(|finding| finding.verdict == CheckVerdict::Violated)
 }
 
 pub(super) fn first_line(detail: &str) -> String {

@@ -5,7 +5,7 @@ use super::editable_scenario::EditableScenario;
 use super::runs::{Runs, write};
 use super::symptom::Symptom;
 use super::violation_rate::{Trials, rounds_for, trials_for_fix};
-use super::{diagram, episodes, finds, jobs, reductions, survey};
+use super::{diagram, episodes, finds, jobs, needs, reductions, survey};
 use raftq_common::Error;
 use raftq_common::check::CheckName;
 use raftq_common::clock::{Deadline, interrupted, now, since};
@@ -106,10 +106,9 @@ impl Shrink {
         let summary = &StoredRun::at(&run).summary().map_err(Error::new)?;
         let find = Find {
             name: Some(name),
-            violates: vec![symptom.name.clone()],
-            says: None,
             trigger: best.sample.trigger().into_iter().collect(),
             failed: best.sample.rate().filter(|_| is_fair),
+            ..needs::of_violation(symptom, summary, &best.scenario.cluster.adapter)
         };
         let [was, is] = [before, best.trials].map(|it| Rate::new(it.violated, it.runs).text());
         let is = if is_fair { is } else { "not seen in new runs".into() };

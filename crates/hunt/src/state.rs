@@ -15,12 +15,12 @@ use super::runs::write;
 use super::situations::{GOALS, Observations};
 use super::space::{Measured, Plan};
 use raftq_common::Error;
+use raftq_common::ledger::{Ledger, Outcome};
 use raftq_control::status::Status;
 use raftq_core::wire::Kind;
 use raftq_experiment::notes::IN_MEMORY;
 use raftq_harness::clients::Counts;
 use raftq_harness::{input, text};
-use raftq_results::outcome::{HOLDS, UNDECIDED, VIOLATED};
 use raftq_results::verdict_stored::Summary;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -38,6 +38,9 @@ pub(super) const HELD: &str = "held";
 
 /// The result of a run with a violation that has yet to be confirmed.
 pub(super) const SUSPECTED: &str = "suspected";
+
+/// The result of a run that has only listed file operations, for later runs to aim at.
+pub(super) const TRACED: &str = "traced";
 
 /// What the runs count as that were made before the program changed.
 const OUTDATED: &str = "outdated";
@@ -112,6 +115,9 @@ pub(super) struct State {
     /// What was changed for later runs. A hunt that goes on finds that out again.
     #[serde(skip_deserializing, skip_serializing_if = "BTreeSet::is_empty")]
     pub(super) adjustments: BTreeSet<String>,
+    /// The faults and moves that were left out to get past each find.
+    #[serde(skip)]
+    pub(super) left_out: BTreeMap<String, BTreeSet<String>>,
     /// For each invariant, whether any run has tested it.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     invariants: BTreeMap<String, bool>,
@@ -288,11 +294,12 @@ impl State {
         self.runs.get(HELD).copied().unwrap_or(0)
     }
 
-    /// The number of runs that no known bug has ended.
+    /// The number of runs that were meant to test something, and that no known bug has ended.
     fn judged(&self) -> u64 {
         let outdated = self.runs.get(OUTDATED).copied().unwrap_or(0);
         let known = self.found.iter().filter(|it| self.known.has(it) && it.run() > outdated);
-        self.count().saturating_sub(outdated + known.count() as u64)
+        let traced = self.runs.get(TRACED).copied().unwrap_or(0);
+        self.count().saturating_sub(outdated + traced + known.count() as u64)
     }
 
     /// The program has changed, so the runs so far say nothing about it.
@@ -306,7 +313,7 @@ impl State {
     /// Makes finds of the suspicions with this name.
     pub(super) fn confirm(&mut self, key: &str) {
         self.fixed.retain(|it| it.key() != key);
-        for mut one in self.suspicions.extract_if(.., |it| it.key() == key) {
+        for mut one in self.suspicions.extract_if(.., |one| one.key() == key && !one.is_unproven) {
             if let Some(count) = self.runs.get_mut(SUSPECTED).filter(|it| **it > 0) {
                 *count -= 1;
                 *self.runs.entry("violated".into()).or_default() += 1;
@@ -321,13 +328,13 @@ impl State {
         self.suspicions.iter().any(|it| !self.known.has(it))
     }
 
-    /// A hunt without a new violation holds only if most of these runs did.
+    /// A hunt holds if most of its runs did, and it has no new violation or suspicion.
     pub(super) fn exit_code(&self) -> u8 {
-        match (self.new_finds() == 0, 2 * self.held() > self.judged() && !self.has_suspicions()) {
-            (false, _) => VIOLATED,
-            (true, true) => HOLDS,
-            (true, false) => UNDECIDED,
-        }
+        let mut ledger = Ledger::default();
+        ledger.record_many(Outcome::Passed, self.held());
+        ledger.record_many(Outcome::Violated, self.new_finds() as u64);
+        ledger.record_many(Outcome::Suspect, self.has_suspicions().into());
+        ledger.requiring(self.judged() / 2 + 1).verdict().exit_code()
     }
 
     pub(super) fn count(&self) -> u64 {

@@ -105,14 +105,20 @@ pub(super) fn is_kept(check: &str, before: &Table, after: &Table, moves_times: b
 }
 
 fn destroys_data(table: &Table) -> bool {
-    use ProcessAction::{Host, Remove, Replace, Wipe};
+    use ProcessAction::{Remove, Replace};
+    breaks_assumptions(table)
+        || table.faults.iter().any(|fault| matches!(fault.action, Remove | Replace))
+}
+
+/// Whether it has faults that Raft does not tolerate, so that safety depends on their timing.
+pub(super) fn breaks_assumptions(table: &Table) -> bool {
+    use ProcessAction::{Host, Wipe};
     let mut actions = table.rules.iter().flat_map(|rule| &rule.actions);
-    table.faults.iter().any(|it| {
-        matches!(
-            it.action,
-            Wipe | Remove | Replace | Host(HostAction::Damage | HostAction::Command)
-        )
-    }) || actions.any(|action| matches!(action, Action::Corrupt(_)))
+    table
+        .faults
+        .iter()
+        .any(|it| matches!(it.action, Wipe | Host(HostAction::Damage | HostAction::Command)))
+        || actions.any(|action| matches!(action, Action::Corrupt(_)))
 }
 
 /// Whether a rule shields packets from later rules.

@@ -1,11 +1,12 @@
 //! What a run has violated, as precisely as it shows that: an invariant, an anomaly, the place of a
 //! panic, or else a check.
 
-use super::runs::violated;
 use raftq_common::check::CheckName;
 use raftq_common::time::Nanos;
 use raftq_harness::check::{Evidence, Verdict};
 use raftq_report::cause::time_of;
+use raftq_results::claims::Suspect;
+use raftq_results::old_events;
 use raftq_results::verdict_stored::{Finding, Summary};
 use raftq_results::verdicts::CheckVerdict;
 use std::collections::BTreeSet;
@@ -36,11 +37,19 @@ pub(super) fn is_about_time(check: &str) -> bool {
     serde_json::from_value(check.into()).is_ok_and(CheckName::is_about_time)
 }
 
+pub(super) fn violated(summary: &Summary) -> impl Iterator<Item = &Finding> {
+    summary.findings.iter().filter(|finding| finding.verdict == CheckVerdict::Violated)
+}
+
+fn on_run_clock(summary: &Summary, rules_s: f64) -> u64 {
+    let start = summary.timeline.rules_start_ns.unwrap_or_default() as f64 / 1e9;
+    Duration::try_from_secs_f64(start + rules_s).map_or(0, |time| Nanos::from(time).0)
+}
+
 impl Symptom {
     /// All of a run, the likeliest cause of the others first: messages show a bug before clients
     /// do, and a node that has exited explains why the cluster is stuck.
     pub(super) fn all(summary: &Summary) -> Vec<Self> {
-        let start = summary.timeline.rules_start_ns.unwrap_or_default() as f64 / 1e9;
         let invariants = CheckName::Invariants.word();
         let finding = violated(summary).find(|it| it.check == invariants);
         let wire = summary.network.wire.iter().filter(|_| finding.is_some());
@@ -57,9 +66,7 @@ impl Symptom {
             name: alarm.invariant.word().into(),
             check: invariants.into(),
             detail: alarm.said.clone(),
-            at: Some(
-                Duration::try_from_secs_f64(start + alarm.at_s).map_or(0, |it| Nanos::from(it).0),
-            ),
+            at: Some(on_run_clock(summary, alarm.at_s)),
         });
         let mut all: Vec<Self> = of_wire.collect();
         if let Some((first, caveat)) = all.first_mut().zip(caveat) {
@@ -69,17 +76,32 @@ impl Symptom {
         let others = violated(summary).filter(|it| !has_alarms || it.check != invariants);
         all.extend(others.map(|finding| Self::of_check(summary, finding)));
         // Only a panic with a place is more precise than the checks of the data.
-        let is_panic = |it: &Self| it.name.starts_with("processes:");
+        let is_panic =
+            |one: &Self| one.check == CheckName::Processes.word() && one.name != one.check;
         all.sort_by_key(|it| (it.check != invariants, !is_panic(it), it.is_about_time()));
         let mut names = BTreeSet::new();
         all.retain(|it| names.insert(it.name.clone()));
         all
     }
 
-    fn of_check(summary: &Summary, Finding { check, detail, .. }: &Finding) -> Self {
+    /// The violations of safety that a run has seen, but cannot prove.
+    pub(super) fn suspected(summary: &Summary) -> Vec<Self> {
+        let symptom = |Suspect { name, check, detail }| {
+            let mut warnings = summary.network.wire.iter().flat_map(|wire| &wire.warnings);
+            let warning = warnings.find(|warning| warning.invariant.word() == name);
+            let at = warning.map(|warning| on_run_clock(summary, warning.at_s));
+            Self { name: word(&name), check, detail, at }
+        };
+        summary.suspects().into_iter().map(symptom).collect()
+    }
+
+    fn of_check(summary: &Summary, finding: &Finding) -> Self {
+        let Finding { check, detail, .. } = finding;
         let precise = if check == CheckName::Processes.word() {
-            let node = detail.split(' ').next();
-            let mut own = summary.panics.iter().filter(|it| Some(it.node.as_str()) == node);
+            let mut own = summary
+                .panics
+                .iter()
+                .filter(|panic| Some(panic.node.as_str()) == old_events::exited_node(finding));
             own.find_map(raftq_harness::cluster::Panic::place)
         } else {
             // Which operation meets a wrong state first is a matter of chance.
@@ -96,7 +118,12 @@ impl Symptom {
         is_within(&self.name, wanted) || word(&self.check) == word(wanted)
     }
 
-    /// The same after a change of the source, which moves the line of a panic.
+    /// Whether a doubt, which has no precise name, may be about this violation.
+    pub(super) fn may_be(&self, wanted: &str) -> bool {
+        self.is_still(wanted) || is_within(&word(wanted), &self.name)
+    }
+
+    /// As [`Self::is`], after a change of the source, which moves the line of a panic.
     pub(super) fn is_still(&self, wanted: &str) -> bool {
         let line = wanted.rsplit_once(':').filter(|(_, line)| line.parse::<u32>().is_ok());
         self.is(line.map_or(wanted, |(file, _)| file))
@@ -106,17 +133,6 @@ impl Symptom {
     pub(super) fn is_about_time(&self) -> bool {
         is_about_time(&self.check)
     }
-}
-
-/// What a run says of an invariant or a check. `None` if it has not made that check.
-pub(super) fn holds(summary: &Summary, wanted: &str) -> Option<bool> {
-    let wanted = word(wanted.split(':').next().unwrap_or_default());
-    let invariants = summary.network.wire.iter().flat_map(|wire| &wire.invariants);
-    let invariants = invariants.map(|it| (it.invariant.word(), it.verdict));
-    let checks = summary.findings.iter().map(|it| (it.check.as_str(), it.verdict));
-    let made = invariants.chain(checks).filter(|it| it.1 != CheckVerdict::NotMade);
-    let all = made.filter(|it| word(it.0) == wanted).map(|it| it.1 == CheckVerdict::Holds);
-    all.min().or(summary.also_checked.iter().any(|it| it.word() == wanted).then_some(true))
 }
 
 /// The operations that prove a violation of a history.

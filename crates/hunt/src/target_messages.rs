@@ -44,6 +44,10 @@ impl MessageTarget {
         }
     }
 
+    pub(super) const fn kind(self) -> Option<Kind> {
+        if let Self::Of(kind) = self { Some(kind) } else { None }
+    }
+
     /// Its packets. `None` if the cluster sends no such message.
     pub(super) fn conditions(self, script: &Script<'_>) -> Option<Packets> {
         use Kind::{

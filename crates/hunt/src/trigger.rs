@@ -15,6 +15,14 @@ const EFFECT_NS: u64 = 20_000_000;
 /// What has happened in a round, such as `step 2 acted` and `step 3 came`.
 pub(super) type Round = BTreeSet<String>;
 
+/// Says that a part of a trigger has not happened.
+pub(super) fn absence_of(part: &str) -> String {
+    match part.rsplit_once(' ').unwrap_or((part, "")) {
+        (step, "came") => format!("the event of `{step}` did not occur"),
+        (step, _) => format!("the fault of `{step}` did not act"),
+    }
+}
+
 /// The rounds of a run until a violation at this time. There is at least one.
 pub(super) fn rounds(run: &Path, until_ns: Option<u64>) -> Vec<Round> {
     of_facts(StoredRun::at(run).facts(), until_ns.unwrap_or(u64::MAX))

@@ -5,6 +5,7 @@
 
 use super::event::{Happened, Recorded};
 use super::facts::{Effect, FORMAT, Fact, LeaderLinks, UNKNOWN_COUNT};
+use super::run_record::Finding;
 use raftq_core::rules::table::ProcessAction;
 use std::collections::HashSet;
 
@@ -57,6 +58,12 @@ impl OldEvents {
 pub fn is_done(event: &Happened) -> bool {
     let is_done = |fact: &Fact| matches!(fact, Fact::Done { undo: false, failed: false, .. });
     event.fact.as_ref().map_or_else(|| event.what.contains(" done"), is_done)
+}
+
+/// The node of a finding of `processes`. Old summaries have it only as the first word.
+#[must_use]
+pub fn exited_node(finding: &Finding) -> Option<&str> {
+    finding.node.as_deref().or_else(|| finding.detail.split(' ').next())
 }
 
 fn fact(Recorded { rule, what, .. }: &Recorded) -> Option<Fact> {

@@ -1,11 +1,23 @@
 //! The key `find`: which bug a scenario shows, and how often.
 
-use raftq_core::yaml::diagnostic::Diagnostic;
+use raftq_common::check::CheckName;
+use raftq_common::ledger::Source;
+use raftq_core::wire::Invariant;
+use raftq_core::yaml::diagnostic::{Diagnostic, nearest, quote};
 use raftq_core::yaml::document::Node;
 use raftq_core::yaml::reader::Reader;
+use raftq_harness::system::Operation;
+use raftq_harness::workloads;
 use serde_json::{Value, json};
 
-const KEYS: &[&str] = &["name", "violates", "says", "trigger", "failed"];
+const KEYS: &[&str] =
+    &["name", "violates", "says", "trigger", "failed", "evidence", "variants", "promised"];
+
+/// The operations for which an adapter makes a promise.
+pub(super) const OPERATIONS: [Operation; 6] = {
+    use Operation::{Cas, Create, List, Read, Remove, Write};
+    [Read, Write, Cas, Create, Remove, List]
+};
 
 /// The most trials in `failed`.
 const TRIALS_MAX: u64 = 1_000_000;
@@ -23,6 +35,12 @@ pub struct Find {
     pub trigger: Vec<String>,
     /// How many trials have failed, and how many were made.
     pub failed: Option<(u64, u64)>,
+    /// The sources that have shown it. A trial needs them.
+    pub evidence: Vec<Source>,
+    /// The variants of the adapter that a trial needs.
+    pub variants: Vec<String>,
+    /// The operations that the adapter has to promise as linearizable.
+    pub promised: Vec<Operation>,
 }
 
 impl Find {
@@ -34,6 +52,9 @@ impl Find {
             "violates": self.violates,
             "says": self.says,
             "trigger": (!self.trigger.is_empty()).then_some(&self.trigger),
+            "evidence": (!self.evidence.is_empty()).then_some(&self.evidence),
+            "variants": (!self.variants.is_empty()).then_some(&self.variants),
+            "promised": (!self.promised.is_empty()).then_some(&self.promised),
             "failed": self.failed.map(|(failed, of)| format!("{failed} of {of}")),
         })
     }
@@ -49,8 +70,60 @@ pub(super) fn read(reader: &mut Reader<'_>, node: &Node) -> Option<Find> {
         says: reader.field(&object, "says", text),
         trigger: reader.field(&object, "trigger", texts).unwrap_or_default(),
         failed: reader.field(&object, "failed", rate),
-        violates: reader.field(&object, "violates", texts)?,
+        evidence: reader.field(&object, "evidence", sources).unwrap_or_default(),
+        variants: reader.field(&object, "variants", texts).unwrap_or_default(),
+        promised: reader.field(&object, "promised", operations).unwrap_or_default(),
+        violates: reader
+            .field(&object, "violates", |reader, node| reader.one_or_list(node, violation))?,
     })
+}
+
+fn sources(reader: &mut Reader<'_>, node: &Node) -> Option<Vec<Source>> {
+    let words = Source::ALL.map(|source| (source.word(), source));
+    reader.one_or_list(node, |reader, node| Some(reader.one_of(node, words)?.value))
+}
+
+fn operations(reader: &mut Reader<'_>, node: &Node) -> Option<Vec<Operation>> {
+    let words = OPERATIONS.map(|operation| (operation.word(), operation));
+    reader.one_or_list(node, |reader, node| Some(reader.one_of(node, words)?.value))
+}
+
+/// The name of a check or an invariant. An anomaly or the place of a panic may follow a colon.
+fn violation(reader: &mut Reader<'_>, node: &Node) -> Option<String> {
+    use CheckName::{
+        Available, Data, Downtime, Durable, Elections, Invariants, Linearizable, Processes,
+        Progress, Recovers, Rejoins, Replicas, StaleReads,
+    };
+    let checks = [
+        Available,
+        Data,
+        Downtime,
+        Durable,
+        Elections,
+        Invariants,
+        Linearizable,
+        Processes,
+        Progress,
+        Recovers,
+        Rejoins,
+        Replicas,
+        StaleReads,
+    ];
+    let of_workloads = workloads::ALL.iter().map(|workload| workload.description().check.word());
+    let mut valid: Vec<&str> = checks.iter().map(CheckName::word).collect();
+    valid.extend(of_workloads.chain(Invariant::ALL.map(Invariant::word)));
+    let text = reader.text(node)?.value;
+    let name = text.split(':').next().unwrap_or_default().trim().to_lowercase();
+    if valid.contains(&name.replace('-', " ").as_str()) {
+        return Some(text);
+    }
+    let help = nearest(&name, valid).map_or_else(
+        || "write the name that the result of the run has, such as `durable`".into(),
+        |word| format!("did you mean `{word}`?"),
+    );
+    let wrong = Diagnostic::error(format!("{} is no check or invariant", quote(&name)));
+    reader.report(wrong.at(node.span).help(help));
+    None
 }
 
 fn rate(reader: &mut Reader<'_>, node: &Node) -> Option<(u64, u64)> {
@@ -63,4 +136,41 @@ fn rate(reader: &mut Reader<'_>, node: &Node) -> Option<(u64, u64)> {
         reader.report(wrong.help("write the failures and the trials, as in `3 of 5`"));
     }
     rate
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Replacements, Scenario};
+
+    fn parse(find: &str) -> Result<Find, String> {
+        let text = format!("cluster: {{ adapter: etcd }}\nrules: []\nlasts: 1s\nfind: {find}");
+        let source = raftq_core::rules::Source::new("s.yaml", text);
+        let read = Scenario::from_source(source, "s.yaml".as_ref(), &Replacements::default());
+        read.map(|(scenario, _)| scenario.find.expect("a find"))
+            .map_err(|wrong| wrong.render(false))
+    }
+
+    #[test]
+    fn only_checks_and_invariants_can_be_violated() {
+        let names = "[one_vote, Stale-Reads, 'isolation:g1a', 'processes:a.py:7', data]";
+        assert_eq!(parse(&format!("{{ violates: {names} }}")).err(), None);
+        let wrong = parse("{ violates: [set, linearisable] }").expect_err("it is misspelt");
+        assert!(wrong.contains("did you mean `linearizable`"), "{wrong}");
+    }
+
+    #[test]
+    fn a_find_reads_back_with_what_its_trials_need() {
+        let find = Find {
+            name: Some("replicas after kill".into()),
+            violates: vec!["replicas".into()],
+            says: Some("n3".into()),
+            trigger: vec!["step 1 acted".into()],
+            failed: Some((3, 5)),
+            evidence: Source::ALL.into(),
+            variants: vec!["small-log".into()],
+            promised: OPERATIONS.into(),
+        };
+        assert_eq!(parse(&find.json().to_string()), Ok(find));
+    }
 }

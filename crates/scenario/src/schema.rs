@@ -1,9 +1,12 @@
 //! The JSON schema of scenario files, for editors and `docs/keys.md`.
 
 use super::file::{DISKS, TopologyWord, check_words};
+use crate::find::OPERATIONS;
+use raftq_common::ledger::Source;
 use raftq_common::time::Nanos;
 use raftq_core::rules::values::scalar;
 use raftq_core::yaml::word::all_words;
+use raftq_harness::system::Operation;
 use raftq_harness::workloads::{self, Setting, Unit};
 use serde_json::{Map, Value, json};
 
@@ -98,6 +101,10 @@ fn fault_keys() -> Vec<Key> {
 fn find() -> Value {
     let (text, list) = (typed("string"), json!({ "type": "array", "items": typed("string") }));
     let texts = json!({ "oneOf": [text, list] });
+    let some_of = |words: &[&str]| {
+        let word = json!({ "enum": words });
+        json!({ "oneOf": [word, { "type": "array", "items": word }] })
+    };
     let mut schema = object([
         key("name", &text, "Its name in a hunt. Default: the name of the file."),
         key("violates", &texts, "The invariants or checks whose violation shows the bug."),
@@ -109,6 +116,22 @@ fn find() -> Value {
              `STEP came` for a wait. Default: each run in which the faults act is a trial.",
         ),
         key("failed", &text, "How many trials have shown the bug, such as `3 of 5`."),
+        key(
+            "evidence",
+            &some_of(&Source::ALL.map(Source::word)),
+            "The sources that have shown the bug; a trial needs them. Default: the whole check.",
+        ),
+        key(
+            "variants",
+            &texts,
+            "The variants of the adapter that a fix needs. Default: those in `cluster` that choose \
+             no binary.",
+        ),
+        key(
+            "promised",
+            &some_of(&OPERATIONS.map(Operation::word)),
+            "The operations that the adapter has to promise as linearizable in a trial.",
+        ),
     ]);
     schema["required"] = json!(["violates"]);
     schema

@@ -114,6 +114,12 @@ fn split(what: &str) -> (&str, Vec<&str>) {
     }
 }
 
+/// The variants in `NAME:VARIANT:VARIANT`.
+#[must_use]
+pub fn variants_of(what: &str) -> Vec<&str> {
+    split(what).1
+}
+
 fn is_file(name: &str) -> bool {
     Path::new(name).extension().is_some_and(|ending| {
         ["yaml", "yml"].iter().any(|known| ending.eq_ignore_ascii_case(known))

@@ -105,7 +105,7 @@ pub use admin::{Admin, Joining, Subject};
 pub use check::schema;
 pub use connect::{Settings, find_names_by};
 pub(crate) use find::raftq;
-pub use find::{in_full, of_scenario, shipped};
+pub use find::{in_full, of_scenario, shipped, variants_of};
 pub use launch::NodeLaunch;
 pub(crate) use log::CleanLog;
 pub use members::{Member, Resolve, gives_up_tls, is_same_place, place_at};

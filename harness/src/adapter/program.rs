@@ -31,6 +31,14 @@ pub struct Program {
 }
 
 impl Adapter {
+    /// Whether a variant names another binary, such as that of another release.
+    #[must_use]
+    pub fn chooses_binary(&self, variant: &str) -> bool {
+        let all = &self.inner.file.variants;
+        let change = all.get(variant).or_else(|| all.get(&format!("v{variant}")));
+        change.and_then(|change| change.get("node")?.get("program")).is_some()
+    }
+
     /// The binary that these nodes run, with its version.
     pub fn program(&self, nodes: &[NodePlace]) -> Result<Program> {
         if let Some((image, name)) = self.inner.image()?.zip(self.inner.file.node.image.clone()) {

@@ -4,13 +4,14 @@
 use super::Hunt;
 use crate::editable_scenario::{EditableScenario, Time};
 use crate::finds::ViolatingRun;
-use crate::runs::{Ended, Runs, violated};
+use crate::runs::{Ended, Runs};
 use crate::space::{Plan, Space};
 use crate::state::State;
-use crate::symptom::{self, Symptom};
+use crate::symptom::{Symptom, violated};
 use raftq_common::Error;
 use raftq_common::check::CheckName;
 use raftq_common::clock::now;
+use raftq_common::ledger::CheckVerdict;
 use raftq_control::status::Status;
 use raftq_harness::starvation::Starved;
 use raftq_results::verdict_stored::Summary;
@@ -72,8 +73,13 @@ impl Suspicions {
         begun: usize,
     ) -> Result<(), Error> {
         let last = state.suspicions.last().filter(|it| it.run() == state.count());
+        // The host does not explain a doubt about safety, and a wait for a node may take minutes.
+        if last.is_some_and(|last| last.is_unproven) {
+            return Ok(());
+        }
         let (key, symptom, count) = if let Some(last) = last {
-            let alike = state.suspicions.iter().filter(|it| it.key() == last.key());
+            let alike =
+                state.suspicions.iter().filter(|one| !one.is_unproven && one.key() == last.key());
             (Some(last.key()), last.symptom(), alike.count())
         } else if ended.result.as_ref().is_ok_and(is_excused_by_host) {
             self.undecided += 1;
@@ -101,8 +107,13 @@ impl Suspicions {
 /// Whether a run may have hidden a cluster that is stuck, because the hunt had filled the CPUs.
 fn is_excused_by_host(summary: &Summary) -> bool {
     violated(summary).next().is_none()
-        && symptom::holds(summary, CheckName::Recovers.word()) == Some(false)
+        && recovers(summary) == Some(CheckVerdict::Undecided)
         && summary.host.as_ref().is_some_and(Starved::is_full)
+}
+
+fn recovers(summary: &Summary) -> Option<CheckVerdict> {
+    let mut all = summary.findings.iter();
+    all.find(|finding| finding.check == CheckName::Recovers.word()).map(|finding| finding.verdict)
 }
 
 impl Hunt {
@@ -131,11 +142,12 @@ impl Hunt {
             let goes_on;
             (doubt, goes_on) = judge(ended.result.as_ref().ok(), symptom, turn == 0);
             let is_unsafe =
-                ended.result.iter().flat_map(Symptom::all).any(|it| !it.is_about_time());
+                ended.result.iter().flat_map(Symptom::all).any(|it| !it.is_about_time())
+                    || ended.result.iter().any(|summary| !summary.suspects().is_empty());
             if is_unsafe || (doubt.is_none() && key.is_none()) {
                 status.say(&self.record(state, &plan, &ended)?);
                 let own = state.suspicions.last().filter(|it| it.run() == state.count());
-                key = key.or(own.map(ViolatingRun::key));
+                key = key.or(own.filter(|own| !own.is_unproven).map(ViolatingRun::key));
             }
             if !goes_on || end.is_some() {
                 break;
@@ -170,8 +182,8 @@ fn judge(
     is_control: bool,
 ) -> (Option<&'static str>, bool) {
     let Some(summary) = summary else { return (Some("a repetition had no result"), false) };
-    let works = violated(summary).next().is_none()
-        && symptom::holds(summary, CheckName::Recovers.word()) == Some(true);
+    let works =
+        violated(summary).next().is_none() && recovers(summary) == Some(CheckVerdict::Holds);
     match is_control {
         _ if summary.host.as_ref().is_some_and(Starved::is_full) => {
             (Some("the CPUs were full even without the hunt; repeat it on an idle host"), false)
@@ -189,6 +201,7 @@ fn judge(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::generated_runs::{BUGS, Run};
 
     #[test]
     fn a_long_repetition_is_left_out_only_if_the_hunt_has_a_find() {
@@ -214,5 +227,13 @@ mod tests {
         };
         assert_eq!(times(true), [None, Some(5), Some(120)]);
         assert_eq!(times(false), [Some(20), Some(20), Some(120)]);
+    }
+
+    #[test]
+    fn only_the_same_violation_confirms_a_suspicion() {
+        for bug in BUGS {
+            let (doubt, _) = judge(Some(&Run::with(bug).summary()), "recovers", false);
+            assert_eq!(doubt.is_none(), bug.name == "recovers", "{bug:?}");
+        }
     }
 }

@@ -4,11 +4,13 @@ use super::Hunt;
 use super::confirm::NOT_REPEATED;
 use crate::editable_scenario::EditableScenario;
 use crate::finds::{DIRECTORIES_MAX, ViolatingRun, restarts};
+use crate::pairs::matrix::Reached;
 use crate::runs::{Ended, write};
+use crate::situations::{self, Observations};
 use crate::space::Plan;
-use crate::state::{HELD, SUSPECTED, State, whole_line};
-use crate::symptom::{Symptom, is_about_time};
-use crate::{situations, survey, yaml};
+use crate::state::{HELD, SUSPECTED, State, TRACED, whole_line};
+use crate::symptom::{is_about_time, violated};
+use crate::{doubts, survey, yaml};
 use raftq_common::Error;
 use raftq_experiment::notes::IN_MEMORY;
 use raftq_results::facts::Fact;
@@ -19,6 +21,32 @@ use raftq_results::verdict_stored::Summary;
 use raftq_results::verdicts::CheckVerdict;
 use std::path::Path;
 
+/// The doubt about a suspicion that no check has proved.
+const UNPROVEN: &str = "the run could not prove or refute it; its report says what is missing";
+
+/// What a run has counted as.
+pub(crate) struct Counted {
+    word: &'static str,
+    /// Its checks, or why it has not held.
+    why: Option<String>,
+    /// What it has tried.
+    effort: String,
+    violation: Option<Kept>,
+}
+
+/// What is kept of a violation or a suspicion.
+struct Kept {
+    name: String,
+    /// The name of its find, if its directory is worth keeping.
+    evidence_for: Option<String>,
+}
+
+impl Counted {
+    const fn new(word: &'static str, why: Option<String>) -> Self {
+        Self { word, why, effort: String::new(), violation: None }
+    }
+}
+
 impl Hunt {
     /// Takes in the result of a run, and describes it in a line.
     pub(super) fn record(
@@ -27,89 +55,106 @@ impl Hunt {
         plan: &Plan,
         ended: &Ended,
     ) -> Result<String, Error> {
-        let (number, seconds) = (state.count() + 1, state.seconds);
-        state.planned.retain(|it| it != plan);
-        let host = ended.host.as_ref().map_or(String::new(), |host| format!(" on {host}"));
-        let mut line = format!("{seconds:5.0} s  run {number}{host}");
-        let (word, why) = match &ended.result {
-            Err(error) => ("failed", Some(error.to_string())),
-            Ok(summary) => {
-                let shown = situations::of(&ended.run(), &plan.scenario, &summary.timeline);
-                let lasted = summary.faults_ns.1.saturating_sub(summary.faults_ns.0);
-                let new = state.learn(plan, &shown, lasted as f64 / 1e9);
-                state.learn_responses(summary.calls.iter().map(|(_, counts)| counts));
-                state.learn_invariants(summary);
-                if ended.host.is_none() {
-                    state.sources.learn(summary);
-                }
-                state.is_in_memory |= summary.notes.iter().any(|it| it == IN_MEMORY);
-                state.notes.extend(summary.notes.iter().take(4).cloned());
-                let episodes = shown.episodes.len();
-                line = format!(
-                    "{line}, {} nodes, {episodes} episodes, {new} new situations",
-                    summary.nodes
-                );
-                let run = ended.run();
-                let found = ViolatingRun::of((StoredRun::at(&run), summary), plan, &shown, number);
-                let blamed = found.as_ref().map(|it| it.moves.as_slice()).unwrap_or_default();
-                let missed =
-                    state.matrix.learn(&plan.pairs, (&StoredRun::at(&run), &shown), blamed);
-                match found.map(|it| ViolatingRun { seconds, ..it }) {
-                    Some(found) => self.keep(state, found, plan, ended)?,
-                    None => why_inconclusive(summary, &run)
-                        .or(missed)
-                        .map_or((HELD, None), |why| ("undecided", Some(why))),
-                }
+        let Counted { word, why, effort, violation } = count(state, plan, ended);
+        let (number, seconds) = (state.count(), state.seconds);
+        if let Some(Kept { name, evidence_for }) = violation {
+            let mut scenario = EditableScenario::read(&plan.scenario)?;
+            scenario.refer_to(&self.out.join(survey::FILE));
+            write(&self.out.join(format!("{name}.yaml")), &yaml::text(&scenario.json()))?;
+            if let Some(key) = evidence_for {
+                ended.keep_find(&self.out.join(name), &key)?;
             }
-        };
-        let count = state.runs.entry(word.into()).or_default();
-        *count += 1;
-        if let Some(why) = why.as_ref().filter(|_| {
-            !["violated", SUSPECTED].contains(&word) && *count <= DIRECTORIES_MAX as u64
-        }) {
+        } else if let Some(why) =
+            why.as_ref().filter(|_| state.runs[word] <= DIRECTORIES_MAX as u64)
+        {
             let text = format!("{why}\n\n{}", yaml::text(&plan.scenario));
             write(&self.out.join(format!("{number}-{word}.txt")), &text)?;
             if ended.result.is_ok() {
                 ended.keep(&self.out.join(format!("{number}-{word}")))?;
             }
         }
+        let host = ended.host.as_ref().map_or(String::new(), |host| format!(" on {host}"));
         let why = why.map(|why| format!(": {}", whole_line(&why))).unwrap_or_default();
-        Ok(format!("{line}, {word}{why}"))
+        Ok(format!("{seconds:5.0} s  run {number}{host}{effort}, {word}{why}"))
     }
+}
 
-    /// Keeps a violation. Returns what its run counts as, and its checks.
-    fn keep(
-        &self,
-        state: &mut State,
-        mut found: ViolatingRun,
-        plan: &Plan,
-        ended: &Ended,
-    ) -> Result<(&'static str, Option<String>), Error> {
-        let mut scenario = EditableScenario::read(&plan.scenario)?;
-        scenario.refer_to(&self.out.join(survey::FILE));
-        write(&self.out.join(format!("{}.yaml", found.name)), &yaml::text(&scenario.json()))?;
+/// Adds a run to the state of a hunt. It writes no file.
+pub(crate) fn count(state: &mut State, plan: &Plan, ended: &Ended) -> Counted {
+    state.planned.retain(|planned| planned != plan);
+    let counted = match &ended.result {
+        Err(error) => Counted::new("failed", Some(error.to_string())),
+        Ok(summary) => {
+            let shown = situations::of(&ended.run(), &plan.scenario, &summary.timeline);
+            let lasted = summary.faults_ns.1.saturating_sub(summary.faults_ns.0);
+            let new = state.learn(plan, &shown, lasted as f64 / 1e9);
+            state.learn_responses(summary.calls.iter().map(|(_, counts)| counts));
+            state.learn_invariants(summary);
+            if ended.host.is_none() {
+                state.sources.learn(summary);
+            }
+            state.is_in_memory |= summary.notes.iter().any(|it| it == IN_MEMORY);
+            state.notes.extend(summary.notes.iter().take(4).cloned());
+            let (nodes, episodes) = (summary.nodes, shown.episodes.len());
+            let effort = format!(", {nodes} nodes, {episodes} episodes, {new} new situations");
+            Counted { effort, ..judge(state, plan, &ended.run(), summary, &shown) }
+        }
+    };
+    *state.runs.entry(counted.word.into()).or_default() += 1;
+    counted
+}
+
+fn judge(
+    state: &mut State,
+    plan: &Plan,
+    path: &Path,
+    summary: &Summary,
+    shown: &Observations,
+) -> Counted {
+    let (run, number) = (StoredRun::at(path), state.count() + 1);
+    let read = |doubt| {
+        let found = ViolatingRun::of(run, summary, doubt, plan, shown, number)?;
         // Not every run shows that the nodes write no file.
-        found.forgets |= state.is_in_memory && restarts(&found.after);
-        let (key, is_known) = (found.key(), state.known.has(&found));
-        let is_suspicion = ended.result.iter().flat_map(Symptom::all).all(|it| it.is_about_time())
-            && !is_known
-            && state.found.iter().all(|it| it.key() != key);
-        let (word, list) = if is_suspicion {
-            found.doubt = NOT_REPEATED.into();
-            (SUSPECTED, &mut state.suspicions)
-        } else {
-            ("violated", &mut state.found)
-        };
-        if found.is_evidence_beside(list) {
-            ended.keep_find(&self.out.join(&found.name), &key)?;
-        }
-        let checks = format!("{}{}", found.checks, if is_known { " (known)" } else { "" });
-        list.push(found);
-        if !is_suspicion {
-            state.confirm(&key);
-        }
-        Ok((word, Some(checks)))
+        let forgets = found.forgets || (state.is_in_memory && restarts(&found.after));
+        Some(ViolatingRun { forgets, seconds: state.seconds, ..found })
+    };
+    // A violation of safety explains the doubts of its run. A known time limit does not.
+    let is_unsafe = violated(summary).any(|finding| !is_about_time(&finding.check));
+    let doubts = if is_unsafe { Vec::new() } else { doubts::all(path, summary) };
+    let all = [None].into_iter().chain(doubts.into_iter().map(Some)).filter_map(read);
+    let found = all.min_by_key(|found| state.known.has(found));
+    let proven = found.as_ref().filter(|found| !found.is_unproven);
+    let blamed = proven.map(|found| found.moves.as_slice()).unwrap_or_default();
+    let reached = state.matrix.learn(&plan.pairs, (&run, shown), blamed);
+    if let Some(found) = found {
+        return add(state, found, is_unsafe);
     }
+    match (why_inconclusive(summary, path), reached) {
+        (Some(why), _) | (None, Reached::Nothing(why)) => Counted::new("undecided", Some(why)),
+        (None, Reached::Traces) => Counted::new(TRACED, None),
+        (None, Reached::Pairs | Reached::NonePlanned) => Counted::new(HELD, None),
+    }
+}
+
+/// Adds a violation or a suspicion.
+fn add(state: &mut State, mut found: ViolatingRun, is_unsafe: bool) -> Counted {
+    let (key, is_known) = (found.key(), state.known.has(&found));
+    let is_certain = is_unsafe || is_known || state.found.iter().any(|other| other.key() == key);
+    let is_find = is_certain && !found.is_unproven;
+    let (word, list) = if is_find {
+        ("violated", &mut state.found)
+    } else {
+        found.doubt = if found.is_unproven { UNPROVEN } else { NOT_REPEATED }.into();
+        (SUSPECTED, &mut state.suspicions)
+    };
+    let evidence_for = found.is_evidence_beside(list).then(|| key.clone());
+    let violation = Some(Kept { name: found.name.clone(), evidence_for });
+    let checks = format!("{}{}", found.checks, if is_known { " (known)" } else { "" });
+    list.push(found);
+    if is_find {
+        state.confirm(&key);
+    }
+    Counted { violation, ..Counted::new(word, Some(checks)) }
 }
 
 /// Why a run without a violation proves little.
@@ -117,13 +162,16 @@ fn why_inconclusive(summary: &Summary, run: &Path) -> Option<String> {
     let open = summary.findings.iter().filter(|finding| finding.verdict == CheckVerdict::Undecided);
     // A cluster that has not recovered explains the other doubts, and so do steps that have ended.
     let ended = summary.gaps.iter().find(|gap| gap.missing == Missing::Steps);
-    let is_end = |detail: &str| ended.is_some_and(|gap| detail.contains(&gap.cause));
-    let open = open.min_by_key(|it| (!is_about_time(&it.check), !is_end(&it.detail)));
+    let open = open.min_by_key(|finding| !is_about_time(&finding.check));
+    let ended = ended.filter(|_| open.is_some_and(|finding| !is_about_time(&finding.check)));
     let warning = || summary.network.warnings.first().cloned().unwrap_or_default();
     let is_done = |fact| matches!(fact, Fact::Done { undo: false, failed: false, .. });
     let has_acted = summary.network.rules.iter().any(|rule| rule.acted > 0)
         || StoredRun::at(run).facts().any(|it| is_done(it.fact));
-    open.map(|finding| finding.detail.clone())
+    ended
+        .map(|gap| &gap.cause)
+        .or(open.map(|finding| &finding.detail))
+        .cloned()
         .or((summary.exit_code != HOLDS).then(warning))
         .or((!has_acted).then(|| "no fault acted".to_owned()))
 }

@@ -19,7 +19,7 @@ const FREQUENT: u64 = 5;
 pub(super) fn avoid_repeats(space: &mut Space, state: &mut State, status: &mut Status) {
     let mut notes = Vec::new();
     let has_forgotten = |it: &ViolatingRun| {
-        ["terms_hold", "keeps_entries"].contains(&it.cause.as_str()) || it.checks.contains("data")
+        ["terms_hold", "keeps_entries"].contains(&it.cause.as_str()) || it.shows("data")
     };
     let is_shown = state.found.iter().any(has_forgotten) || state.found.len() > 1;
     if state.is_in_memory && is_shown && space.leave_out_restarts() {
@@ -51,16 +51,20 @@ pub(super) fn avoid_repeats(space: &mut Space, state: &mut State, status: &mut S
         let repeated = moves.clone().filter(is_repeated).filter(|_| family.is_empty());
         left_out.extend(repeated.filter(|name| space.spent.insert((*name).clone())).cloned());
         if !left_out.is_empty() {
-            let start = format!("to get past `{bug}`, later runs left out ");
-            let earlier = state.adjustments.iter().find(|it| it.starts_with(&start)).cloned();
-            let mut all: BTreeSet<&str> = left_out.iter().map(String::as_str).collect();
-            all.extend(earlier.iter().flat_map(|it| it[start.len()..].split(", ")));
-            let note = start.clone() + &Vec::from_iter(all).join(", ");
-            state.adjustments.retain(|it| *it == note || !it.starts_with(&start));
+            let all = state.left_out.entry(bug.clone()).or_default();
+            let earlier = note_on(&bug, all);
+            all.extend(left_out);
+            let note = note_on(&bug, all);
+            state.adjustments.retain(|kept| *kept == note || *kept != earlier);
             notes.push(note);
         }
     }
     for note in notes {
         state.adjust(note, status);
     }
+}
+
+fn note_on(bug: &str, left_out: &BTreeSet<String>) -> String {
+    let names: Vec<&str> = left_out.iter().map(String::as_str).collect();
+    format!("to get past `{bug}`, later runs left out {}", names.join(", "))
 }

@@ -1,11 +1,10 @@
 //! What a hunt that goes on does with its earlier finds.
 
 use super::Hunt;
-use crate::editable_scenario::EditableScenario;
 use crate::find_file::FindFile;
 use crate::finds::{self, ViolatingRun};
-use crate::retest::Effort;
 use crate::retest::tally::Verdict;
+use crate::retest::{Effort, Other};
 use crate::runs::{Ended, Runs};
 use crate::space::Plan;
 use crate::state::State;
@@ -21,6 +20,9 @@ use std::time::Duration;
 /// Each earlier find gets the time of the hunt, within these limits.
 const RETEST_MIN: Duration = Duration::from_secs(60);
 const RETEST_MAX: Duration = Duration::from_secs(300);
+
+/// What a find that can become fixed gets in addition, for its stretched runs.
+const STRETCHING: Duration = Duration::from_secs(60);
 
 impl Hunt {
     /// Takes over the names that `shrink` has given, and retests all finds of another program.
@@ -46,8 +48,7 @@ impl Hunt {
         let lists = [&mut state.found, &mut state.suspicions, &mut state.fixed];
         let earlier: Vec<ViolatingRun> = lists.into_iter().flat_map(std::mem::take).collect();
         for (name, all) in finds::by_bug(&earlier) {
-            status.say(&format!("retesting {} for up to {:.0?}", shown(&name), self.retest_time()));
-            let (verdict, why) = self.retest(&all, runs, &mut others)?;
+            let (verdict, why) = self.retest(&all, runs, &mut others, status)?;
             status.say(&format!("{}: {}; {why}", verdict.word(), shown(&name)));
             results.extend(all.iter().map(|it| (it.run(), (verdict, why.clone()))));
         }
@@ -69,8 +70,9 @@ impl Hunt {
         Ok(others)
     }
 
-    fn retest_time(&self) -> Duration {
+    fn retest_time(&self, file: &FindFile) -> Duration {
         self.lasts.clamp(RETEST_MIN, RETEST_MAX)
+            + file.find.failed.map_or(Duration::ZERO, |_| STRETCHING)
     }
 
     /// The verdict on the find with these runs, and its reason.
@@ -79,20 +81,31 @@ impl Hunt {
         all: &[&ViolatingRun],
         runs: &mut Runs<Plan>,
         others: &mut Vec<(Plan, Ended)>,
+        status: &mut Status,
     ) -> Result<(Verdict, String), Error> {
-        let shrunk = all.iter().find_map(|it| self.shrunk(it));
-        let Some(file) = shrunk.or_else(|| all.iter().find_map(|it| self.as_found(it).ok())) else {
-            return Ok((
-                Verdict::NotReached,
-                format!("{}.yaml cannot be read", shown(&all[0].name)),
-            ));
-        };
+        // Runs with one name may show different bugs, so each that was reduced is tested.
+        let mut files: Vec<_> = all.iter().filter_map(|found| self.shrunk(found)).collect();
+        if files.is_empty() {
+            files.extend(all.iter().find_map(|found| self.as_found(found).ok()));
+        }
         let evidence = self.out.join(format!("{}-again", all[0].run()));
-        let effort = Effort { runs: None, jobs: self.jobs, lasts: self.retest_time() };
-        let (tally, ended) = effort.test(&file, runs, &evidence)?;
-        let plan = Plan { scenario: file.scenario.json(), ..Plan::default() };
-        others.extend(ended.into_iter().map(|(_, ended)| (plan.clone(), ended)));
-        Ok((tally.verdict(), tally.reason()))
+        let mut results = Vec::new();
+        for file in &files {
+            let (name, lasts) =
+                (shown(&file.path.to_string_lossy()).into_owned(), self.retest_time(file));
+            status.say(&format!("retesting {name} for up to {lasts:.0?}"));
+            let effort = Effort { runs: None, jobs: self.jobs, lasts };
+            let (tally, kept) = effort.test(file, runs, &evidence)?;
+            for Other { scenario, ended, .. } in kept {
+                others.push((Plan { scenario, ..Plan::default() }, ended));
+            }
+            results.push((tally.verdict(), tally.reason()));
+            if tally.verdict() == Verdict::StillThere {
+                break;
+            }
+        }
+        let unread = || format!("{}.yaml cannot be read", shown(&all[0].name));
+        Ok(results.into_iter().min().unwrap_or_else(|| (Verdict::NotReached, unread())))
     }
 
     /// What `raftq shrink` has made of a run.
@@ -105,9 +118,8 @@ impl Hunt {
     /// The whole scenario of a run. Without a rate, it can only show that the bug is still there.
     fn as_found(&self, found: &ViolatingRun) -> Result<FindFile, Error> {
         let path = self.out.join(format!("{}.yaml", found.name));
-        let scenario =
-            EditableScenario::read(&Scenario::load(&path, &Replacements::default())?.0.tree())?;
+        let (scenario, _) = Scenario::load(&path, &Replacements::default())?;
         let find = Find { violates: vec![found.symptom().into()], ..Find::default() };
-        Ok(FindFile { path, find, scenario })
+        FindFile::new(&path, find, scenario)
     }
 }

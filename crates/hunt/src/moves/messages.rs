@@ -27,6 +27,7 @@ pub(super) fn targeting(target: MessageTarget) -> Vec<Move> {
         [("late", late, come_late), ("hold", held, hold), ("crash at", 1.5, crash)];
     let one = |(name, share, write): TargetedMove| Move {
         needs_snapshot: matches!(target, MessageTarget::Of(Snapshot | Kind::SnapshotResponse)),
+        message: target.kind(),
         write: Box::new(move |script| write(script, target)),
         ..Move::new(&format!("{name} {}", target.word()), weight * share, |_| ())
     };

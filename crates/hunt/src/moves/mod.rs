@@ -48,6 +48,8 @@ pub(super) struct Move {
     pub(super) is_alone: bool,
     /// Whether it waits for a snapshot to be sent.
     needs_snapshot: bool,
+    /// The message without which it has not reached its situation.
+    message: Option<Kind>,
     write: Box<dyn Fn(&mut Script<'_>)>,
 }
 
@@ -59,6 +61,7 @@ impl Move {
             is_for_many: false,
             is_alone: false,
             needs_snapshot: false,
+            message: None,
             write: Box::new(write),
         }
     }
@@ -94,7 +97,7 @@ impl Move {
 
 /// The message without which a move has not reached its situation.
 pub(super) fn message_of(name: &str) -> Option<Kind> {
-    Kind::ALL.into_iter().find(|kind| name.split(' ').any(|word| word == kind.word()))
+    all().into_iter().find(|one| one.name == name)?.message
 }
 
 /// The moves that remove a node while it runs.
@@ -110,7 +113,11 @@ pub(super) fn all() -> Vec<Move> {
         Move::new("heal some links", 2.0, links::heal_some).for_many(),
         Move::new(HALVES, 12.0, links::split_in_halves),
         Move::new(RETURN, 6.0, audits::return_later),
-        Move { needs_snapshot: true, ..Move::new(CATCH_UP, 6.0, audits::catch_up_later) },
+        Move {
+            needs_snapshot: true,
+            message: Some(Kind::Snapshot),
+            ..Move::new(CATCH_UP, 6.0, audits::catch_up_later)
+        },
         Move::new("let only a node stand that is behind", 3.0, audits::only_stale_candidate),
         Move::new("audit a follower", 1.0, audits::any_follower),
         Move::new(COMPACTED, 1.0, audits::after_compaction),

@@ -6,7 +6,6 @@ use super::disturbance::Disturbance;
 use super::evidence::Evidence;
 use super::file_points::{FilePoints, row_of};
 use super::situation::Situation;
-use crate::moves::message_of;
 use crate::situations::Observations;
 use minijinja::{Value, context};
 use raftq_common::file_operations::FilePoint;
@@ -35,6 +34,17 @@ pub(super) struct Cell {
     pub(super) why_not: String,
 }
 
+/// What a run has reached of its pairs.
+#[derive(Debug, PartialEq)]
+pub(crate) enum Reached {
+    NonePlanned,
+    Pairs,
+    /// It has only listed file operations, which is no fault.
+    Traces,
+    /// With the reason for the last miss.
+    Nothing(String),
+}
+
 impl Matrix {
     pub(super) fn cell(&self, row: &str, fault: Disturbance) -> Cell {
         self.rows.get(row).and_then(|it| it.get(fault.name())).cloned().unwrap_or_default()
@@ -60,22 +70,22 @@ impl Matrix {
         *self = Self { runs: self.runs, ..Self::default() };
     }
 
-    /// Takes in a run. A violation has followed the pairs with the `blamed` names. Returns why
-    /// the run has tested nothing, if it has missed all its pairs.
+    /// Takes in a run. A violation has followed the pairs with the `blamed` names.
     pub(crate) fn learn(
         &mut self,
         attempts: &[Attempt],
         (run, shown): (&StoredRun<'_>, &Observations),
         blamed: &[String],
-    ) -> Option<String> {
-        let (mut has_reached, mut last_miss) = (false, None);
+    ) -> Reached {
+        let (mut has_reached, mut has_traced, mut last_miss) = (false, false, None);
         let facts = &run.facts().collect::<Vec<_>>();
         for one in with_unplanned(attempts, facts) {
             let fault_ns = one.fault_shown_by.begun(facts);
             let Some(at) = fault_ns.or_else(|| one.situation_shown_by.begun(facts)) else {
                 continue;
             };
-            let message = message_of(&one.situation).filter(|_| one.point.is_none());
+            let situation = Situation::all().find(|situation| situation.name() == one.situation);
+            let message = situation.and_then(Situation::message).filter(|_| one.point.is_none());
             let has_come = one.situation_shown_by.is_in(facts, at)
                 && (one.point.is_some() || client_state::shows(run, &one.situation, at));
             let why_not = match () {
@@ -100,7 +110,8 @@ impl Matrix {
             cell.violated = cell.violated.saturating_add(is_violated.into());
             if why_not.is_empty() {
                 cell.reached = cell.reached.saturating_add(1);
-                has_reached = true;
+                let is_trace = matches!(one.fault_shown_by, Evidence::Traced(_));
+                (has_reached, has_traced) = (has_reached || !is_trace, has_traced || is_trace);
                 continue;
             }
             last_miss = Some(format!("no pair was reached; `{}`: {why_not}", one.name()));
@@ -109,7 +120,13 @@ impl Matrix {
                 self.points.miss(file, &one.situation);
             }
         }
-        last_miss.filter(|_| !has_reached)
+        match last_miss {
+            _ if has_reached => Reached::Pairs,
+            _ if has_traced => Reached::Traces,
+            Some(why) => Reached::Nothing(why),
+            None if attempts.is_empty() => Reached::NonePlanned,
+            None => Reached::Nothing("it ended before its first pair".into()),
+        }
     }
 
     /// What was reached, in a line or two.

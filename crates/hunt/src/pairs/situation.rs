@@ -95,6 +95,15 @@ impl Situation {
         }
     }
 
+    /// The message without which it has not come.
+    pub(super) const fn message(self) -> Option<Kind> {
+        match self {
+            Self::SnapshotReceiver | Self::SnapshotSender => Some(Kind::Snapshot),
+            Self::Message(target) => target.kind(),
+            _ => None,
+        }
+    }
+
     /// Its share of the episodes. Messages also have moves of their own, watches and leases occur
     /// in the other situations too, and two voters survive no fault.
     pub(super) const fn weight(self, nodes: u64) -> f64 {

@@ -1,7 +1,10 @@
 //! What the runs of a find have shown, and whether that decides it. Pure.
 
-use crate::trigger::Round;
+use crate::state::whole_line;
+use crate::symptom::Symptom;
+use crate::trigger::{Round, absence_of};
 use crate::violation_rate::trials_for_fix;
+use raftq_common::ledger::{CheckVerdict, Ledger, Outcome};
 use raftq_scenario::Find;
 use serde::Serialize;
 use std::collections::BTreeSet;
@@ -15,11 +18,15 @@ const PASSED_PER_UNJUDGED: u64 = 4;
 /// After so many runs in a row without a trial, a find is given up.
 const IDLE_MAX: u64 = 10;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// How many stretched runs are made at most for each that is needed.
+const STRETCHED_TRIES: u64 = 2;
+
+/// The worst comes first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Verdict {
     StillThere,
-    Fixed,
     NotReached,
+    Fixed,
 }
 
 impl Verdict {
@@ -34,6 +41,7 @@ impl Verdict {
 
 #[derive(Debug, Default, Serialize)]
 pub(crate) struct Tally {
+    /// The plain runs, which have the durations of the file. The next four count only these.
     pub(super) runs: u64,
     /// The runs that have shown the bug, and those that had a trial and have not.
     failed: u64,
@@ -43,8 +51,12 @@ pub(crate) struct Tally {
     unjudged: u64,
     /// How many trials show a fix, if the rate of the bug is known.
     needed: Option<u64>,
+    stretched: Stretched,
     /// What else was violated.
     pub(crate) others: BTreeSet<String>,
+    /// What may have been violated.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    doubts: BTreeSet<String>,
     /// The first violation that shows the bug.
     pub(super) evidence: String,
     #[serde(skip)]
@@ -52,62 +64,137 @@ pub(crate) struct Tally {
     /// Why the last run without a trial had none.
     #[serde(skip)]
     obstacle: String,
+    /// Why no number of passes shows a fix.
+    #[serde(skip)]
+    unprovable: Option<String>,
+}
+
+/// The runs with longer durations. The rate of the bug does not apply to them.
+#[derive(Debug, Default, Serialize)]
+struct Stretched {
+    needed: u64,
+    failed: u64,
+    passed: u64,
+    /// Those that have passed, and had the whole trigger. Other durations may not allow that.
+    with_trial: u64,
+    unjudged: u64,
 }
 
 impl Tally {
-    pub(super) fn new(find: &Find) -> Self {
-        Self { needed: find.failed.map(trials_for_fix), ..Self::default() }
+    /// A fix also has to pass so many `stretched` runs.
+    pub(super) fn new(find: &Find, stretched: u64, unprovable: Option<String>) -> Self {
+        let stretched = Stretched { needed: stretched, ..Stretched::default() };
+        Self { needed: find.failed.map(trials_for_fix), stretched, unprovable, ..Self::default() }
     }
 
-    pub(super) fn fail(&mut self, evidence: &str) {
-        (self.runs, self.failed) = (self.runs + 1, self.failed + 1);
-        if self.failed == 1 {
+    pub(super) fn fail(&mut self, is_stretched: bool, evidence: &str) {
+        if self.verdict() != Verdict::StillThere {
             evidence.clone_into(&mut self.evidence);
+        }
+        if is_stretched {
+            self.stretched.failed += 1;
+        } else {
+            (self.runs, self.failed) = (self.runs + 1, self.failed + 1);
         }
     }
 
     /// Counts a run that shows nothing.
-    pub(super) fn miss(&mut self, why: String) {
-        self.unjudged += 1;
-        self.idle(why);
+    pub(super) fn miss(&mut self, is_stretched: bool, why: String) {
+        if is_stretched {
+            (self.stretched.unjudged, self.obstacle) = (self.stretched.unjudged + 1, why);
+        } else {
+            self.unjudged += 1;
+            self.idle(why);
+        }
     }
 
-    fn runs_needed(&self) -> u64 {
-        RUNS_MIN.max(PASSED_PER_UNJUDGED * self.unjudged)
+    /// Records a doubt, which may be about the find's own violation. Returns whether it is new.
+    pub(super) fn doubt(&mut self, doubt: &Symptom, is_own: bool) -> bool {
+        if is_own {
+            let why = || format!("a run may have shown the bug: {}", whole_line(&doubt.detail));
+            self.unprovable.get_or_insert_with(why);
+        }
+        self.doubts.insert(doubt.name.clone())
+    }
+
+    /// Counts a run in which the check of the find holds.
+    pub(super) fn pass(&mut self, is_stretched: bool, trigger: &[String], rounds: &[Round]) {
+        let missing = |round: &Round| trigger.iter().find(|part| !round.contains(*part));
+        let trials = rounds.iter().filter(|round| missing(round).is_none()).count() as u64;
+        let ended = || "another violation ended the run".to_owned();
+        if is_stretched && rounds.is_empty() {
+            self.miss(true, ended());
+        } else if is_stretched {
+            self.stretched.passed += 1;
+            self.stretched.with_trial += trials.min(1);
+        } else if trials == 0 {
+            self.idle(rounds.iter().find_map(missing).map_or_else(ended, |part| absence_of(part)));
+        } else {
+            self.trials += if trigger.is_empty() { 1 } else { trials };
+            (self.runs, self.passed, self.idle) = (self.runs + 1, self.passed + 1, 0);
+        }
+    }
+
+    /// Begins the proof of a fix again. Violations and doubts stay, and so does a measured rate.
+    pub(super) fn forget_passes(&mut self) {
+        if self.verdict() != Verdict::StillThere {
+            (self.runs, self.passed, self.trials, self.unjudged, self.idle) = Default::default();
+            self.stretched = Stretched { needed: self.stretched.needed, ..Stretched::default() };
+        }
     }
 
     fn idle(&mut self, why: String) {
         (self.runs, self.idle, self.obstacle) = (self.runs + 1, self.idle + 1, why);
     }
 
-    /// Counts a run in which the check of the find holds.
-    pub(super) fn pass(&mut self, trigger: &[String], rounds: &[Round]) {
-        let missing = |round: &Round| trigger.iter().find(|it| !round.contains(*it));
-        let trials = rounds.iter().filter(|it| missing(it).is_none()).count() as u64;
-        if trials == 0 {
-            let first = rounds.iter().find_map(missing);
-            return self.idle(first.map_or("another violation ended the run".into(), |it| {
-                format!("a round went without `{it}`")
-            }));
-        }
-        self.trials += if trigger.is_empty() { 1 } else { trials };
-        (self.runs, self.passed, self.idle) = (self.runs + 1, self.passed + 1, 0);
+    fn runs_needed(&self) -> u64 {
+        RUNS_MIN.max(PASSED_PER_UNJUDGED * self.unjudged)
+    }
+
+    /// The evidence of the plain runs. Without a rate, no number of trials is enough.
+    fn plain(&self) -> Ledger {
+        let mut ledger = counted(self.passed, self.failed).requiring(self.runs_needed());
+        ledger += counted(self.trials, 0).requiring(self.needed.unwrap_or(u64::MAX));
+        ledger
+    }
+
+    /// The evidence for a fix.
+    fn ledger(&self) -> Ledger {
+        let (mut ledger, stretched) = (self.plain(), &self.stretched);
+        ledger += counted(stretched.passed, stretched.failed).requiring(stretched.needed);
+        ledger.record_many(Outcome::Missing, self.unprovable.is_some().into());
+        ledger
     }
 
     pub(crate) fn verdict(&self) -> Verdict {
-        let is_enough =
-            self.needed.is_some_and(|it| self.trials >= it) && self.passed >= self.runs_needed();
-        match (self.failed, is_enough) {
-            (0, true) => Verdict::Fixed,
-            (0, false) => Verdict::NotReached,
-            _ => Verdict::StillThere,
+        match self.ledger().verdict() {
+            CheckVerdict::Holds => Verdict::Fixed,
+            CheckVerdict::Violated => Verdict::StillThere,
+            CheckVerdict::Undecided | CheckVerdict::NotMade => Verdict::NotReached,
         }
     }
 
-    /// How many further runs are likely to be needed.
+    /// The evidence for the exit code, which other violations and doubts count for.
+    pub(crate) fn result(&self) -> Ledger {
+        let mut ledger = self.ledger();
+        ledger.record_many(Outcome::Violated, self.others.len() as u64);
+        ledger.record_many(Outcome::Suspect, self.doubts.len() as u64);
+        ledger
+    }
+
+    pub(super) fn has_enough_trials(&self) -> bool {
+        self.plain().verdict() == CheckVerdict::Holds
+    }
+
+    /// Whether further plain runs are likely to bring enough trials.
+    pub(super) fn is_promising(&self) -> bool {
+        self.needed.is_some() && self.passed > 0 && self.runs_left() > 0
+    }
+
+    /// How many further plain runs are likely to be needed.
     pub(super) fn runs_left(&self) -> u64 {
         let is_hopeless = self.unjudged >= RUNS_MIN && self.passed < self.runs_needed();
-        if self.verdict() != Verdict::NotReached || self.idle >= IDLE_MAX || is_hopeless {
+        if self.verdict() == Verdict::StillThere || self.idle >= IDLE_MAX || is_hopeless {
             return 0;
         }
         let trials = self.needed.unwrap_or(0).saturating_sub(self.trials);
@@ -115,30 +202,64 @@ impl Tally {
         for_trials.max(self.runs_needed().saturating_sub(self.passed))
     }
 
+    /// How many further stretched runs are wanted.
+    pub(super) fn stretched_left(&self) -> u64 {
+        let Stretched { needed, passed, with_trial, unjudged, .. } = self.stretched;
+        if self.verdict() == Verdict::StillThere || self.unprovable.is_some() {
+            return 0;
+        }
+        let tries = (STRETCHED_TRIES * needed).saturating_sub(passed + unjudged);
+        needed.saturating_sub(with_trial).min(tries)
+    }
+
     /// The reason for the verdict.
     pub(crate) fn reason(&self) -> String {
-        let Self { runs, failed, passed, trials, obstacle, .. } = self;
+        let Self { runs, failed, passed, trials, obstacle, stretched, .. } = self;
         let reached = format!("{trials} trials in {passed} runs have passed");
-        match (self.verdict(), self.needed) {
-            (Verdict::StillThere, _) => {
+        let next =
+            |left| if left == 0 { obstacle } else { "it needs more runs, or a longer --for" };
+        match (self.verdict(), self.needed, &self.unprovable) {
+            (Verdict::StillThere, ..) if *failed == 0 => {
+                format!("{reached}, but it failed with longer faults and waits")
+            }
+            (Verdict::StillThere, ..) => {
                 format!("it failed in {failed} of {} runs with a trial", failed + passed)
             }
-            (Verdict::Fixed, Some(needed)) => format!("{reached}; its rate asks for {needed}"),
-            _ if *passed == 0 && *runs > 0 => format!("no trial in {runs} runs: {obstacle}"),
-            (_, Some(needed)) => {
-                let least = self.runs_needed();
-                let next = if self.runs_left() == 0 {
-                    obstacle
-                } else {
-                    "it needs more runs, or a longer --for"
-                };
-                format!("{reached}, but it takes {needed} in at least {least} runs; {next}")
+            (Verdict::Fixed, Some(needed), _) => {
+                format!("{reached}, and {needed} were needed; {}", stretched.text())
             }
-            (_, None) => format!(
+            (.., Some(why)) => format!("{reached}, but {why}"),
+            _ if *passed == 0 && *runs > 0 => format!("no trial in {runs} runs: {obstacle}"),
+            _ if self.has_enough_trials() => format!(
+                "{reached}, but only {} of {} runs with longer faults; {}",
+                stretched.passed,
+                stretched.needed,
+                next(self.stretched_left())
+            ),
+            (_, Some(needed), _) => format!(
+                "{reached}, but it takes {needed} in at least {} runs; {}",
+                self.runs_needed(),
+                next(self.runs_left())
+            ),
+            (_, None, _) => format!(
                 "{reached}, but its rate is not known; `raftq shrink` measures that before the fix"
             ),
         }
     }
+}
+
+impl Stretched {
+    fn text(&self) -> String {
+        let Self { passed, with_trial, .. } = self;
+        match self.needed {
+            0 => "its durations cannot be stretched".into(),
+            _ => format!("so have {passed} runs with longer faults, {with_trial} with a trial"),
+        }
+    }
+}
+
+fn counted(passed: u64, violated: u64) -> Ledger {
+    Ledger { passed, violated, ..Ledger::default() }
 }
 
 #[cfg(test)]
@@ -148,21 +269,21 @@ mod tests {
     /// Runs of three rounds, of which so many have the trigger, until no more are asked for.
     fn after(failed: Option<(u64, u64)>, reached: usize) -> (Verdict, u64) {
         let trigger = ["cut acted".to_owned()];
-        let mut tally = Tally::new(&Find { failed, ..Find::default() });
+        let mut tally = Tally::new(&Find { failed, ..Find::default() }, 0, None);
         let mut rounds = vec![Round::from(trigger.clone()); reached];
         rounds.resize(3, Round::new());
         while tally.runs_left() > 0 {
-            tally.pass(&trigger, &rounds);
+            tally.pass(false, &trigger, &rounds);
         }
         (tally.verdict(), tally.runs)
     }
 
     #[test]
     fn runs_that_hang_in_place_of_failing_prove_no_fix() {
-        let mut tally = Tally::new(&Find { failed: Some((5, 5)), ..Find::default() });
+        let mut tally = Tally::new(&Find { failed: Some((5, 5)), ..Find::default() }, 0, None);
         while tally.runs_left() > 0 {
-            tally.pass(&[], &[Round::new()]);
-            tally.miss("it hung".into());
+            tally.pass(false, &[], &[Round::new()]);
+            tally.miss(false, "it hung".into());
         }
         assert!(tally.verdict() == Verdict::NotReached && tally.reason().ends_with("it hung"));
     }

@@ -1,12 +1,13 @@
 //! The result of a hunt, as it is printed.
 
-use super::{State, whole_line};
+use super::{State, TRACED, whole_line};
 use crate::fault::Fault;
 use crate::finds::{self, ViolatingRun};
 use crate::runs::first_line;
 use raftq_report::headline;
 use raftq_results::commands::privileged;
 use raftq_results::outcome::UNDECIDED;
+use std::collections::BTreeSet;
 use std::path::Path;
 
 impl State {
@@ -67,6 +68,13 @@ impl State {
             lines.push("\nundecided: a suspicion is neither confirmed nor ruled out".into());
         } else if self.exit_code() == UNDECIDED && self.judged() == 0 && !self.found.is_empty() {
             lines.push("\nundecided: a known find has ended each run; hunt for longer".into());
+        } else if self.exit_code() == UNDECIDED
+            && self.judged() == 0
+            && self.runs.contains_key(TRACED)
+        {
+            lines.push(
+                "\nundecided: the runs have only traced file operations; hunt for longer".into(),
+            );
         } else if self.exit_code() == UNDECIDED {
             let (held, count) = (self.held(), self.judged());
             lines.push(format!("\nundecided: {held} of {count} runs held; more than half have to"));
@@ -109,6 +117,11 @@ impl State {
         add("after", &first.moves.join(", "));
         first.files.iter().for_each(|it| add("files", it));
         add("checks", &first.checks);
+        if new.is_none() {
+            let moves: BTreeSet<_> = all.iter().flat_map(|found| found.moves.clone()).collect();
+            add("matched", "by its name alone, which another bug may share");
+            add("all moves", &Vec::from_iter(moves).join(", "));
+        }
         for line in finds::further_symptoms(first, all) {
             add("also", &line);
         }
@@ -123,7 +136,7 @@ impl State {
         }
         add("again", &privileged(&[&["run".to_owned(), format!("{at}.yaml")], options].concat()));
         // `raftq shrink` starts clusters of its own.
-        if options.is_empty() {
+        if options.is_empty() && !first.is_unproven {
             add("reduce", &privileged(&["shrink", &at]));
         }
         lines

@@ -1,0 +1,121 @@
+//! What a run needs to count towards a fix: the evidence that has shown the bug.
+
+use crate::symptom::{Symptom, evidence_of, is_within};
+use raftq_common::check::CheckName;
+use raftq_common::ledger::{CheckVerdict, Ledger, Outcome, Source};
+use raftq_core::wire::Invariant;
+use raftq_harness::adapter::{Adapter, variants_of};
+use raftq_harness::system::{Extra, Operation, Promise};
+use raftq_results::claims::Claim;
+use raftq_results::verdict_stored::Summary;
+use raftq_scenario::{Find, Scenario};
+
+/// A find of this violation, with what has shown it in this run.
+pub(crate) fn of_violation(symptom: &Symptom, summary: &Summary, adapter: &str) -> Find {
+    let is_of_history = evidence_of(summary, &symptom.check).is_some();
+    Find {
+        violates: vec![symptom.name.clone()],
+        evidence: summary.sources_of(&symptom.name),
+        promised: promised(summary).filter(|_| is_of_history).collect(),
+        variants: settings(adapter, adapter),
+        ..Find::default()
+    }
+}
+
+fn promised(summary: &Summary) -> impl Iterator<Item = Operation> {
+    let strict = summary.promises.iter().filter(|(_, promise)| **promise == Promise::Linearizable);
+    strict.map(|(operation, _)| *operation)
+}
+
+/// The variants of `written`, except those that choose a binary: a fix may be another release.
+/// If that adapter no longer exists, the one that is `used` says what they mean.
+pub(crate) fn settings(written: &str, used: &str) -> Vec<String> {
+    let adapter = Adapter::load(written).or_else(|_| Adapter::load(used));
+    let is_setting = |name: &&str| !adapter.as_ref().is_ok_and(|own| own.chooses_binary(name));
+    variants_of(written).into_iter().filter(is_setting).map(Into::into).collect()
+}
+
+/// The comparisons of replicas that one adapter offers, and its replacement does not. Any of them
+/// may have shown a find that does not name its evidence.
+pub(crate) fn dropped_comparisons(written: &str, used: &str) -> Vec<Source> {
+    let offers = |adapter: &Adapter, source| match source {
+        Source::LocalRead => adapter.has(Extra::LocalRead),
+        Source::Digest => adapter.has(Extra::Digest),
+        Source::Members => adapter.lists_members(),
+        _ => false,
+    };
+    let (Ok(written), Ok(used)) = (Adapter::load(written), Adapter::load(used)) else {
+        return Vec::new();
+    };
+    let is_dropped = |source: &Source| offers(&written, *source) && !offers(&used, *source);
+    Source::ALL.into_iter().filter(is_dropped).collect()
+}
+
+/// Why no run with this adapter can show a fix, if a variant is missing.
+pub(crate) fn missing_variants(needed: &[String], adapter: &str) -> Option<String> {
+    let used = variants_of(adapter);
+    let missing = needed.iter().map(String::as_str).filter(|name| !used.contains(name));
+    let missing = missing.collect::<Vec<_>>().join(":");
+    (!missing.is_empty()).then(|| {
+        format!(
+            "the bug was seen with the variant `{missing}`; pass --adapter {adapter}:{missing}, \
+             or remove it from the file if the bug does not need it"
+        )
+    })
+}
+
+/// Whether only a change of the adapter can keep a scenario from making this check. A find may
+/// list others that its scenario never makes, such as those of other workloads.
+pub(crate) fn is_expected(name: &str, scenario: &Scenario) -> bool {
+    use CheckName::{Invariants, Recovers, Rejoins, Replicas};
+    let wants = |check| scenario.default_checks || scenario.checks.contains(&check);
+    let is = |check: CheckName| is_within(name, check.word());
+    Invariant::ALL.iter().any(|invariant| invariant.word() == name)
+        || [Invariants, Rejoins, Replicas].into_iter().any(|check| is(check) && wants(check))
+        || (is(Rejoins) && wants(Recovers))
+}
+
+/// What a run shows of a find. It has to make the `expected` checks, and at least one.
+pub(super) fn judge(find: &Find, expected: &[String], summary: &Summary) -> Claim {
+    let (mut ledger, mut reasons) = (Ledger::default(), Vec::new());
+    let mut unchecked = None;
+    for name in &find.violates {
+        let Claim { ledger: own, why } = summary.judge(name, &find.evidence);
+        let not_made = || format!("the run has not checked `{name}`{}", hint(name, &why, summary));
+        ledger += own;
+        match own.verdict() {
+            CheckVerdict::Holds => {}
+            CheckVerdict::Undecided => reasons.push(why),
+            CheckVerdict::Violated if find.says.is_some() => {
+                reasons.push(format!("`{name}` does not match `says`"));
+            }
+            CheckVerdict::Violated => reasons.push(format!("`{name}` is violated in another way")),
+            CheckVerdict::NotMade if expected.contains(name) => {
+                ledger.record(Outcome::Missing);
+                reasons.push(not_made());
+            }
+            CheckVerdict::NotMade => unchecked = unchecked.or_else(|| Some(not_made())),
+        }
+    }
+    for operation in &find.promised {
+        if !promised(summary).any(|kept| kept == *operation) {
+            ledger.record(Outcome::Missing);
+            reasons
+                .push(format!("the adapter no longer has a linearizable `{}`", operation.word()));
+        }
+    }
+    Claim { ledger, why: reasons.into_iter().next().or(unchecked).unwrap_or_default() }
+}
+
+/// What is known of why a check was not made.
+fn hint(name: &str, why: &str, summary: &Summary) -> String {
+    let is_invariant = Invariant::ALL.iter().any(|invariant| invariant.word() == name);
+    let is_listed = summary.findings.iter().any(|finding| is_within(name, &finding.check));
+    if summary.network.wire.is_none() && (is_invariant || name == CheckName::Invariants.word()) {
+        "; invariants need a `protocol`".into()
+    } else if (is_invariant || is_listed) && !why.is_empty() {
+        format!(": {why}")
+    } else {
+        String::new()
+    }
+}
