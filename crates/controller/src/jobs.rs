@@ -8,6 +8,7 @@ use super::{Controller, Effect, Reach};
 use raftq_common::time::Nanos;
 use raftq_core::rules::host_faults::{self, HostAction};
 use raftq_core::rules::table::{Fault, ProcessAction};
+use raftq_results::disk_report::DiskReport;
 use raftq_results::facts::Fact;
 use raftq_results::gap::{Gap, Missing};
 
@@ -90,6 +91,12 @@ impl Controller {
         let node = self.node_name(job.node).to_owned();
         let failed = matches!(result, Err(Failure::Failed(_) | Failure::Left(_)));
         let (is_done, what) = (result.is_ok(), described(job, &node, &result));
+        let disk = match (&result, job.action) {
+            (Ok(Some(response)), ProcessAction::Host(HostAction::Disk)) => {
+                DiskReport::decode(response)
+            }
+            _ => None,
+        };
         let is_last = self.jobs_of(id).all(|other| other.activation != serial || other.undo);
         let record = &mut self.records[id];
         record.totals.has_acted |= is_done && !job.undo;
@@ -117,7 +124,7 @@ impl Controller {
         if let Some(loss) = loss.filter(|_| !failed && !job.undo && ends_node(job.action)) {
             self.note_loss(id, &node, &loss);
         }
-        let fact = Fact::Done { action: job.action.name().into(), undo: job.undo, failed };
+        let fact = Fact::Done { action: job.action.name().into(), undo: job.undo, failed, disk };
         self.note_of_fault(id, serial, &what, vec![node], fact);
         // A node that crashed is isolated until it is started again. So is one that the kubelet may
         // start earlier.

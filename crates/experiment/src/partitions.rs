@@ -122,7 +122,7 @@ impl Reachability {
             Some(Fact::Ordered { undo: false, .. }) => {
                 self.faulty.extend(nodes.iter().map(|node| (node.clone(), rule.clone())));
             }
-            Some(Fact::Done { action, undo, failed }) => {
+            Some(Fact::Done { action, undo, failed, .. }) => {
                 let action = ProcessAction::each().find(|one| one.name() == action);
                 for (action, node) in action.into_iter().cycle().zip(nodes).filter(|_| !failed) {
                     self.done(rule, action, *undo, node);
@@ -289,7 +289,8 @@ mod tests {
     #[test]
     fn the_majority_is_that_of_the_members_of_the_moment() {
         let rules = "[{ name: out, node: [d, e], do: remove }, { name: kill, node: a, do: kill }]";
-        let removed = || Fact::Done { action: "remove".into(), undo: false, failed: false };
+        let removed =
+            || Fact::Done { action: "remove".into(), undo: false, failed: false, disk: None };
         let events = [
             ("out", "d", ordered("remove")),
             ("out", "d", removed()),

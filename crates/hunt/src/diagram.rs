@@ -70,8 +70,10 @@ pub(super) fn draw(run: &Path, check: &str) -> Result<String, String> {
                 (None, format!("`{rule}`: {} {}", does.join(", "), links.join(" ")))
             }
             Fact::Ended { .. } => (None, format!("`{rule}` ends")),
-            Fact::Done { action, undo: false, failed: false } => (own, action),
-            Fact::Done { action, undo: true, failed: false } => (own, format!("{action} is over")),
+            Fact::Done { action, undo: false, failed: false, .. } => (own, action),
+            Fact::Done { action, undo: true, failed: false, .. } => {
+                (own, format!("{action} is over"))
+            }
             _ => continue,
         };
         rows.push(Row { at, lanes, text });

@@ -4,7 +4,7 @@ use crate::runs::Runs;
 use crate::situations;
 use crate::space::Space;
 use raftq_common::Error;
-use raftq_common::file_operations::{FileOperation, TRACED};
+use raftq_common::file_operations::FileOperation;
 use raftq_common::host_fault::Operation;
 use raftq_core::wire::Kind;
 use raftq_results::stored_run::StoredRun;
@@ -29,11 +29,12 @@ pub fn run(adapter: &str, out: &Path) -> Result<Option<Seen>, Error> {
     let ((), ended) = runs.wait().ok_or_else(|| Error::interruption("interrupted"))?;
     let timeline = &ended.result.as_ref().map_err(Error::clone)?.timeline;
     let kinds = situations::of(&ended.run(), &scenario, timeline).kinds;
-    let is_snapshot = |it: &FileOperation| {
+    let is_snapshot = |it: &&FileOperation| {
         matches!(it.operation, Operation::Create | Operation::Rename) && it.files.contains("snap")
     };
     let mut facts = StoredRun::at(&ended.run()).facts();
-    let file = facts.find_map(|it| FileOperation::listed(&it.what, TRACED).find(is_snapshot));
+    let file =
+        facts.find_map(|event| event.fact.disk()?.traced().iter().find(is_snapshot).cloned());
     ended.keep(&out.join("run"))?;
     Ok(kinds.contains(&Kind::Snapshot).then_some(Seen::Message).or(file.map(Seen::File)))
 }

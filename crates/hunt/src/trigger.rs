@@ -3,6 +3,8 @@
 //! A round without a violation says something about a bug only if its faults have acted, and the
 //! cluster has done what its steps wait for.
 
+use raftq_core::rules::host_faults::HostAction;
+use raftq_core::rules::table::ProcessAction;
 use raftq_core::rules::table::steps::ROUND;
 use raftq_results::facts::Fact;
 use raftq_results::stored_run::{StoredRun, TimedFact};
@@ -28,8 +30,22 @@ pub(super) fn rounds(run: &Path, until_ns: Option<u64>) -> Vec<Round> {
     of_facts(StoredRun::at(run).facts(), until_ns.unwrap_or(u64::MAX))
 }
 
+/// The steps and rules whose fault of a disk has ended, and has met no operation on any node.
+pub(super) fn idle_disk_faults(facts: &[TimedFact]) -> BTreeSet<String> {
+    let name = ProcessAction::Host(HostAction::Disk).name();
+    let mut has_met: BTreeMap<&String, bool> = BTreeMap::new();
+    for TimedFact { rule, fact, .. } in facts {
+        if matches!(fact, Fact::Done { action, undo: true, .. } if action == name) {
+            *has_met.entry(rule).or_default() |= fact.disk().is_some();
+        }
+    }
+    has_met.into_iter().filter(|(_, has_met)| !has_met).map(|(rule, _)| rule.clone()).collect()
+}
+
 fn of_facts(facts: impl Iterator<Item = TimedFact>, until_ns: u64) -> Vec<Round> {
     let (mut all, mut begun) = (BTreeMap::from([(1, Round::new())]), BTreeSet::new());
+    let facts: Vec<_> = facts.collect();
+    let idle = idle_disk_faults(&facts);
     for TimedFact { run_ns, rule, fact, .. } in facts {
         let is_before = run_ns <= until_ns;
         let word = match fact {
@@ -38,7 +54,7 @@ fn of_facts(facts: impl Iterator<Item = TimedFact>, until_ns: u64) -> Vec<Round>
                 None
             }
             Fact::Ended { acted: 1.., .. } | Fact::Done { undo: false, failed: false, .. }
-                if begun.contains(&rule) =>
+                if begun.contains(&rule) && !idle.contains(&rule) =>
             {
                 Some("acted")
             }

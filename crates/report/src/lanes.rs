@@ -55,7 +55,7 @@ fn states(sources: &Sources<'_>, node: usize) -> Vec<StateSpan> {
         let (state, how) = match &event.fact {
             Some(Fact::State { state, how }) => (*state, how),
             // If raftq did not start the cluster, faults are the only known changes.
-            Some(Fact::Done { action, undo, failed: false }) if !by_record => {
+            Some(Fact::Done { action, undo, failed: false, .. }) if !by_record => {
                 let Some(state) = done(action, *undo) else { continue };
                 (state, &event.what)
             }
@@ -248,7 +248,7 @@ mod tests {
     #[test]
     fn a_killed_leader_is_down_starts_and_follows() {
         let order = Fact::Ordered { action: "kill".into(), undo: false };
-        let done = Fact::Done { action: "kill".into(), undo: false, failed: false };
+        let done = Fact::Done { action: "kill".into(), undo: false, failed: false, disk: None };
         let events = [
             role(60, ReportedRole::Follower, Some(1)),
             event(399, "kill the leader", "kill n1", order),
@@ -284,7 +284,7 @@ mod tests {
 
     #[test]
     fn faults_give_the_states_of_a_cluster_that_raftq_did_not_start() {
-        let done = |undo| Fact::Done { action: "pause".into(), undo, failed: false };
+        let done = |undo| Fact::Done { action: "pause".into(), undo, failed: false, disk: None };
         let events = [
             event(300, "still", "n1 pause done", done(false)),
             event(500, "still", "n1 resumed", done(true)),

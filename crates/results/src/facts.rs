@@ -1,11 +1,12 @@
 //! The machine-readable part of `events.jsonl`: a line that needs it has a `fact` in addition to
 //! its words. `recorder.rs` writes them, and the report reads them.
 
+use crate::disk_report::DiskReport;
 pub use raftq_core::observe::ReportedRole;
 use serde::{Deserialize, Serialize};
 
 /// The version of the facts. For records with an earlier one, `old_events.rs` adds what is missing.
-pub const FORMAT: u32 = 1;
+pub const FORMAT: u32 = 2;
 
 /// A count that an old record does not have.
 pub const UNKNOWN_COUNT: u64 = u64::MAX;
@@ -96,6 +97,9 @@ pub enum Fact {
         /// Whether it failed.
         #[serde(default, skip_serializing_if = "is_false")]
         failed: bool,
+        /// What a fault of a disk has met, when it is undone.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        disk: Option<DiskReport>,
     },
     /// The packets of a node pass again, which were dropped for a fault of its process.
     IsolationEnded,
@@ -151,6 +155,12 @@ pub enum Fact {
 }
 
 impl Fact {
+    /// What a fault of a disk has met, if this is its end.
+    #[must_use]
+    pub const fn disk(&self) -> Option<&DiskReport> {
+        if let Self::Done { disk, .. } = self { disk.as_ref() } else { None }
+    }
+
     /// A rule became active, of which only these links are known.
     #[must_use]
     pub const fn active(links: Vec<(String, String)>) -> Self {

@@ -3,6 +3,7 @@
 //! This is the only code that reads the words of an event. They are the words of those releases,
 //! and do not follow today's.
 
+use super::disk_report::DiskReport;
 use super::event::{Happened, Recorded};
 use super::facts::{Effect, FORMAT, Fact, LeaderLinks, UNKNOWN_COUNT};
 use super::run_record::Finding;
@@ -25,6 +26,12 @@ impl OldEvents {
             self.format = Some(format);
         }
         if self.format >= Some(FORMAT) {
+            return Some(event);
+        }
+        if let Some(Fact::Done { undo: true, disk, .. }) = &mut event.fact {
+            *disk = DiskReport::decode(&event.what);
+        }
+        if self.format == Some(1) {
             return Some(event);
         }
         let is_active = self.active.contains(&event.rule);
@@ -104,7 +111,7 @@ fn fault(Recorded { what, nodes, .. }: &Recorded) -> Option<Fact> {
         if is_ordered || is_over {
             return Some(Fact::Ordered { action, undo: is_over });
         }
-        (is_done || undo).then_some(Fact::Done { action, undo, failed: false })
+        (is_done || undo).then_some(Fact::Done { action, undo, failed: false, disk: None })
     })
 }
 
@@ -159,5 +166,22 @@ mod tests {
         let today = facts(Some(FORMAT));
         assert_eq!(today.iter().map(Value::is_null).collect::<Vec<_>>(), [true, false, true, true]);
         assert!(today[1].get("effect").is_none());
+    }
+
+    #[test]
+    fn the_file_operations_of_format_1_become_facts() {
+        let report = |format, what: &str| {
+            let fact = json!({ "is": "done", "action": "disk", "undo": true });
+            let event = serde_json::from_value(json!({ "rule": "a", "what": what, "fact": fact }));
+            let mut old = OldEvents { format: Some(format), ..OldEvents::default() };
+            old.complete(event.expect("an event"))?.fact?.disk().cloned()
+        };
+        let held = "n1 healed: the node was ended after sync a; it held the last of: sync a";
+        assert_eq!(report(1, held).expect("a hold").ended()[0].to_string(), "after sync a");
+        let traced = report(1, "n1 healed: file operations: write a, sync a").expect("a trace");
+        assert_eq!(traced.traced().len(), 2);
+        assert_eq!(report(1, "n1 healed: operations affected: 3"), Some(DiskReport::Affected));
+        assert_eq!(report(FORMAT, held), None);
+        assert_eq!(facts(Some(1)), facts(Some(FORMAT)));
     }
 }

@@ -31,7 +31,8 @@ impl Attempt {
         };
         self.fault_shown_by
             .events(facts)
-            .flat_map(|it| FilePoint::ended(&it.what))
+            .filter_map(|event| event.fact.disk())
+            .flat_map(|disk| disk.ended().to_vec())
             .map(at)
             .collect()
     }

@@ -139,11 +139,7 @@ impl Disturbance {
             }
             _ => {
                 outlive_error(script, scene, self == Self::FailedSync);
-                if self == Self::FullDisk {
-                    Evidence::Acted(name)
-                } else {
-                    Evidence::Affected(name)
-                }
+                Evidence::Affected(name)
             }
         };
         script.end([disk]);

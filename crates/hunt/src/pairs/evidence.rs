@@ -1,6 +1,8 @@
 //! What the events of a run have to show, so that a pair counts as reached.
 
-use raftq_common::file_operations::{AFFECTED, FileOperation, FilePoint, HELD, TRACED};
+use crate::trigger::idle_disk_faults;
+use raftq_common::file_operations::{FileOperation, FilePoint};
+use raftq_results::disk_report::DiskReport;
 use raftq_results::facts::Fact;
 use raftq_results::stored_run::TimedFact;
 use serde::{Deserialize, Serialize};
@@ -46,17 +48,22 @@ impl Evidence {
     }
 
     pub(super) fn is_in(&self, facts: &[TimedFact], fault_ns: u64) -> bool {
-        self.events(facts).any(|TimedFact { fact, what, run_ns, .. }| {
+        self.events(facts).any(|TimedFact { fact, run_ns, .. }| {
             let is_done = matches!(fact, Fact::Done { undo: false, failed: false, .. });
             match self {
                 Self::Came(_) => matches!(fact, Fact::Waited { came: true, .. }),
-                Self::Acted(_) => is_done || matches!(fact, Fact::Ended { acted: 1.., .. }),
+                Self::Acted(step) => {
+                    (is_done && !idle_disk_faults(facts).contains(step))
+                        || matches!(fact, Fact::Ended { acted: 1.., .. })
+                }
                 Self::UnderWay(_) => is_done && *run_ns > fault_ns,
-                Self::Traced(_) => what.contains(TRACED),
-                Self::Affected(_) => what.contains(AFFECTED),
-                Self::EndedAt(_, point) => FilePoint::ended(what).any(|it| it == *point),
+                Self::Traced(_) => matches!(fact.disk(), Some(DiskReport::Traced(_))),
+                Self::Affected(_) => fact.disk() == Some(&DiskReport::Affected),
+                Self::EndedAt(_, point) => {
+                    fact.disk().is_some_and(|disk| disk.ended().contains(point))
+                }
                 Self::Held(_, file) => {
-                    FileOperation::listed(what, HELD).last().as_ref() == Some(file)
+                    matches!(fact.disk(), Some(DiskReport::Held { at: Some(at), .. }) if at == file)
                 }
             }
         })
@@ -64,7 +71,11 @@ impl Evidence {
 
     /// The file operations that its step has traced, in the order of their first occurrence.
     pub(super) fn traced(&self, facts: &[TimedFact]) -> Vec<FileOperation> {
-        self.events(facts).flat_map(|it| FileOperation::listed(&it.what, TRACED)).collect()
+        self.events(facts)
+            .filter_map(|event| event.fact.disk())
+            .flat_map(DiskReport::traced)
+            .cloned()
+            .collect()
     }
 }
 
@@ -72,15 +83,15 @@ impl Evidence {
 pub(crate) fn last_file_operations(facts: impl Iterator<Item = TimedFact>) -> Vec<String> {
     let (mut lines, mut lost) = (Vec::new(), None);
     for TimedFact { fact, what, nodes, .. } in facts {
-        let Fact::Done { action, undo, .. } = fact else { continue };
-        if let Some((_, operations)) = what.split_once(HELD) {
-            lines = vec![format!("{} was held at the last of: {operations}", nodes.concat())];
+        let Fact::Done { action, undo, disk, .. } = fact else { continue };
+        if let Some(DiskReport::Held { last, ended, .. }) = disk {
+            lines = vec![format!("{} was held at the last of: {last}", nodes.concat())];
             lines.extend(lost.take());
-            let ended = FilePoint::ended(&what).count();
+            let ended = ended.len();
             let doubt = format!("it was ended at {ended} points, and any of them may be the cause");
             lines.extend((ended > 1).then_some(doubt));
         } else if action == "power_failure" && !undo {
-            lost = Some(what).filter(|it| !it.ends_with(" done"));
+            lost = Some(what);
         }
     }
     lines
@@ -89,12 +100,17 @@ pub(crate) fn last_file_operations(facts: impl Iterator<Item = TimedFact>) -> Ve
 #[cfg(test)]
 mod tests {
     use super::*;
-    use raftq_common::file_operations::ENDED;
+    use raftq_common::file_operations::{AFFECTED, ENDED, HELD};
     use raftq_common::host_fault::Operation;
 
     fn done(what: &str, undo: bool) -> [TimedFact; 1] {
-        let fact = Fact::Done { action: "disk".into(), undo, failed: false };
-        [TimedFact { run_ns: 5, rule: "a".into(), what: what.into(), nodes: Vec::new(), fact }]
+        let fact = Fact::Done {
+            action: "disk".into(),
+            undo,
+            failed: false,
+            disk: DiskReport::decode(what),
+        };
+        [TimedFact { run_ns: 5, rule: "a".into(), what: String::new(), nodes: Vec::new(), fact }]
     }
 
     #[test]
@@ -121,5 +137,13 @@ mod tests {
     fn a_fault_after_a_call_has_not_met_it() {
         let is_in = |fault_ns| Evidence::UnderWay("a".into()).is_in(&done("", false), fault_ns);
         assert_eq!([4, 6].map(is_in), [true, false]);
+    }
+
+    #[test]
+    fn a_disk_fault_that_has_met_no_operation_has_not_acted() {
+        for evidence in [Evidence::Acted("a".into()), Evidence::Affected("a".into())] {
+            let is_in = |end: &str| evidence.is_in(&[done("", false), done(end, true)].concat(), 0);
+            assert!(is_in(&format!("{AFFECTED}1")) && !is_in(""), "{evidence:?}");
+        }
     }
 }

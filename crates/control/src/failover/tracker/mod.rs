@@ -101,8 +101,9 @@ impl Tracker {
         let named = |name: &str| ProcessAction::each().find(|it| it.name() == name);
         let revives = |name: &str| matches!(named(name), Some(Start | Resume));
         // A node may answer before its worker reports that the action is done.
-        if let Some(Fact::Ordered { action, undo } | Fact::Done { action, undo, failed: false }) =
-            fact
+        if let Some(
+            Fact::Ordered { action, undo } | Fact::Done { action, undo, failed: false, .. },
+        ) = fact
         {
             for &i in self.active.values() {
                 let fault = &mut self.faults[i];
@@ -118,7 +119,7 @@ impl Tracker {
             {
                 self.begin(*t, rule, nodes.clone(), false);
             }
-            Some(Fact::Done { action, undo, failed }) => {
+            Some(Fact::Done { action, undo, failed, .. }) => {
                 let Some(&i) = self.active.get(rule) else { return };
                 let action = named(action);
                 let of_process = action.filter(|action| !action.impairs_host());
