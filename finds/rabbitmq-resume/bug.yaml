@@ -4,7 +4,7 @@
 # it asks a peer for its feature flags. The node stays stopped, though its process runs.
 
 about: a connection is lost while a paused node resumes
-find: { violates: [rejoins], failed: 5 of 5 }
+find: { violates: [rejoins], evidence: [status], failed: 5 of 5 }
 cluster: { adapter: "rabbitmq:short-limits", nodes: 3 }
 load: { workload: queue, clients: 1, rate: 2, timeout: 2s }
 warm_up: 100ms

@@ -3,7 +3,7 @@
 # The same, but the connection is reset at the call before, whose failure the node handles.
 
 about: a connection is lost a moment earlier
-find: { violates: [rejoins], failed: 5 of 5 }
+find: { violates: [rejoins], evidence: [status], failed: 5 of 5 }
 cluster: { adapter: "rabbitmq:short-limits", nodes: 3 }
 load: { workload: queue, clients: 1, rate: 2, timeout: 2s }
 warm_up: 100ms

@@ -5,7 +5,7 @@
 # The node responds to no request until it is restarted.
 
 about: a leader steps down while its autopilot waits for the disk
-find: { violates: [rejoins], failed: 5 of 5 }
+find: { violates: [rejoins], evidence: [status], failed: 5 of 5 }
 cluster: { adapter: "vault:short-limits", nodes: 3, disk: ext4 }
 load: { workload: register, clients: 3, keys: 1, rate: 10, timeout: 1s }
 steps:

@@ -3,7 +3,7 @@
 # As bug.yaml, but the disk works again before the leader is cut off.
 
 about: a leader steps down after its autopilot has waited for the disk
-find: { violates: [rejoins], failed: 5 of 5 }
+find: { violates: [rejoins], evidence: [status], failed: 5 of 5 }
 cluster: { adapter: "vault:short-limits", nodes: 3, disk: ext4 }
 load: { workload: register, clients: 3, keys: 1, rate: 10, timeout: 1s }
 steps:
