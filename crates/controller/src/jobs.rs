@@ -90,6 +90,8 @@ impl Controller {
         let (id, serial, t) = (self.records.slots[job.fault], job.activation, self.t);
         let node = self.node_name(job.node).to_owned();
         let failed = matches!(result, Err(Failure::Failed(_) | Failure::Left(_)));
+        // A request that a node refuses has reached it.
+        let missed = matches!(result, Err(Failure::Missed(_))) && job.via.is_none();
         let (is_done, what) = (result.is_ok(), described(job, &node, &result));
         let disk = match (&result, job.action) {
             (Ok(Some(response)), ProcessAction::Host(HostAction::Disk)) => {
@@ -100,6 +102,8 @@ impl Controller {
         let is_last = self.jobs_of(id).all(|other| other.activation != serial || other.undo);
         let record = &mut self.records[id];
         record.totals.has_acted |= is_done && !job.undo;
+        record.totals.injections += u64::from(!job.undo);
+        record.totals.misses += u64::from(missed);
         if !failed && (job.undo || job.action.undone_by().is_none()) {
             record.totals.healed = Some(t);
         }
@@ -124,7 +128,8 @@ impl Controller {
         if let Some(loss) = loss.filter(|_| !failed && !job.undo && ends_node(job.action)) {
             self.note_loss(id, &node, &loss);
         }
-        let fact = Fact::Done { action: job.action.name().into(), undo: job.undo, failed, disk };
+        let fact =
+            Fact::Done { action: job.action.name().into(), undo: job.undo, failed, missed, disk };
         self.note_of_fault(id, serial, &what, vec![node], fact);
         // A node that crashed is isolated until it is started again. So is one that the kubelet may
         // start earlier.

@@ -134,6 +134,9 @@ pub(super) struct Totals {
     pub(super) scheduled: u32,
     /// How often its fault was injected.
     pub(super) faults: u64,
+    /// How often it was injected into a node, and how often it has had no effect there.
+    pub(super) injections: u64,
+    pub(super) misses: u64,
     /// The closed activations that are no longer kept: as planned, and not.
     pub(super) forgotten: [u64; 2],
     /// The starts that were missed, with the time of the first one and its cause.

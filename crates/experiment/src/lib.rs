@@ -488,6 +488,7 @@ impl RunState<'_> {
             let failed = cluster.check_clocks(i).err();
             findings.unhealed.extend(failed.map(|why| format!("{}: {why}", cluster.name(i))));
         }
+        findings.is_in_memory = notes::is_in_memory(cluster);
         findings.host = cluster.host().course().counted_from(self.epoch);
         let on_run_clock =
             |death: Death| Death { at: death.at.saturating_sub(self.epoch), ..death };

@@ -16,16 +16,17 @@ const NO_LOAD: &str = "no load has run, so nothing shows whether acknowledged wr
 pub(super) fn of(cluster: &Cluster, has_load: bool, is_ambiguous: bool) -> Vec<String> {
     let adapter = cluster.adapter();
     let source = adapter.leader_source().filter(|it| *it != LeaderSource::Status);
-    let is_in_memory = adapter.disk().is_none()
-        && cluster
-            .places()
-            .iter()
-            .all(|it| it.netns.is_some() && it.data.is_dir() && !adapter.has_stored(it));
     let fixed = [
         source.map(|_| if is_ambiguous { leader::AMBIGUOUS } else { leader::source(source) }),
         (!adapter.has_write()).then_some(NO_WRITE),
         (adapter.has_write() && !has_load).then_some(NO_LOAD),
-        is_in_memory.then_some(IN_MEMORY),
+        is_in_memory(cluster).then_some(IN_MEMORY),
     ];
     fixed.into_iter().flatten().map(str::to_owned).collect()
+}
+
+pub(super) fn is_in_memory(cluster: &Cluster) -> bool {
+    let (adapter, mut nodes) = (cluster.adapter(), cluster.places().iter());
+    adapter.disk().is_none()
+        && nodes.all(|node| node.netns.is_some() && node.data.is_dir() && !adapter.has_stored(node))
 }

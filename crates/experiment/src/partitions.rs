@@ -289,8 +289,13 @@ mod tests {
     #[test]
     fn the_majority_is_that_of_the_members_of_the_moment() {
         let rules = "[{ name: out, node: [d, e], do: remove }, { name: kill, node: a, do: kill }]";
-        let removed =
-            || Fact::Done { action: "remove".into(), undo: false, failed: false, disk: None };
+        let removed = || Fact::Done {
+            action: "remove".into(),
+            undo: false,
+            failed: false,
+            missed: false,
+            disk: None,
+        };
         let events = [
             ("out", "d", ordered("remove")),
             ("out", "d", removed()),

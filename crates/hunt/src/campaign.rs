@@ -20,7 +20,6 @@ use raftq_common::clock::{now, since};
 use raftq_common::{Error, clock};
 use raftq_control::status::{self, Status};
 use raftq_core::rules::Source;
-use raftq_experiment::notes::IN_MEMORY;
 use raftq_experiment::running::Wanted;
 use raftq_fleet::Pace;
 use raftq_fleet::controller::Settings;
@@ -322,7 +321,7 @@ impl Hunt {
                 Err(error) if self.fleet.is_none() => return Err(error.clone()),
                 Err(error) => Err(error.clone()),
                 Ok(summary) => {
-                    state.is_in_memory = summary.notes.iter().any(|it| it == IN_MEMORY);
+                    state.is_in_memory = summary.is_in_memory;
                     state.learn_failover(survey::failover_ms(&ended.run()));
                     state.learn_responses(summary.calls.iter().map(|(_, counts)| counts));
                     survey::keep_capture(&ended.run(), &kept)?;

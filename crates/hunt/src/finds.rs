@@ -11,7 +11,6 @@ use super::situations::Observations;
 use super::space::Plan;
 use super::symptom::{Symptom, evidence_of, is_about_time, is_within, violated};
 use raftq_common::Error;
-use raftq_experiment::notes::IN_MEMORY;
 use raftq_harness::{input, text};
 use raftq_report::cause::time_of;
 use raftq_report::headline;
@@ -183,8 +182,7 @@ impl ViolatingRun {
 
 /// Whether faults of this family restart nodes that have written no file.
 fn forgets(summary: &Summary, family: &str) -> bool {
-    let is_in_memory = summary.notes.iter().any(|it| it == IN_MEMORY)
-        || summary.kept_for() == Some(NOTHING_STORED);
+    let is_in_memory = summary.is_in_memory || summary.kept_for() == Some(NOTHING_STORED);
     is_in_memory && restarts(family)
 }
 

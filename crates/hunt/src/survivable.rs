@@ -41,6 +41,8 @@ pub(super) fn drop_checks_of_calm(scenario: &mut Value) -> bool {
         !keys.chain(check.as_str()).any(|it| survives(&it.to_lowercase(), Harm::Minority))
     };
     let mut take = |key: &str| scenario.get_mut(key).map(Value::take).filter(|it| !it.is_null());
+    // Other faults lead to other situations.
+    take("require");
     let limits = ["available_within", "elections"].map(&mut take);
     let checks = take("checks").map(|it| it.as_array().cloned().unwrap_or_else(|| vec![it]));
     let (dropped, kept): (Vec<_>, Vec<_>) = checks.into_iter().flatten().partition(is_of_calm);

@@ -30,22 +30,30 @@ pub(super) fn rounds(run: &Path, until_ns: Option<u64>) -> Vec<Round> {
     of_facts(StoredRun::at(run).facts(), until_ns.unwrap_or(u64::MAX))
 }
 
-/// The steps and rules whose fault of a disk has ended, and has met no operation on any node.
-pub(super) fn idle_disk_faults(facts: &[TimedFact]) -> BTreeSet<String> {
-    let name = ProcessAction::Host(HostAction::Disk).name();
-    let mut has_met: BTreeMap<&String, bool> = BTreeMap::new();
-    for TimedFact { rule, fact, .. } in facts {
-        if matches!(fact, Fact::Done { action, undo: true, .. } if action == name) {
-            *has_met.entry(rule).or_default() |= fact.disk().is_some();
+/// The steps and rules whose fault has had no effect on any node, such as one of a disk that has
+/// met no operation.
+pub(super) fn missed_faults(facts: &[TimedFact]) -> BTreeSet<String> {
+    let of_disk = ProcessAction::Host(HostAction::Disk).name();
+    let (mut all, mut hits) = (BTreeSet::new(), BTreeMap::<_, u64>::new());
+    for TimedFact { rule, nodes, fact, .. } in facts {
+        let Fact::Done { action, undo, missed, disk, .. } = fact else { continue };
+        let hits = hits.entry((rule, nodes)).or_default();
+        *hits += u64::from(!undo);
+        if *missed || *undo && action == of_disk && disk.is_none() {
+            *hits = hits.saturating_sub(1);
+            all.insert(rule.clone());
         }
     }
-    has_met.into_iter().filter(|(_, has_met)| !has_met).map(|(rule, _)| rule.clone()).collect()
+    for ((rule, _), _) in hits.into_iter().filter(|(_, hits)| *hits > 0) {
+        all.remove(rule);
+    }
+    all
 }
 
 fn of_facts(facts: impl Iterator<Item = TimedFact>, until_ns: u64) -> Vec<Round> {
     let (mut all, mut begun) = (BTreeMap::from([(1, Round::new())]), BTreeSet::new());
     let facts: Vec<_> = facts.collect();
-    let idle = idle_disk_faults(&facts);
+    let idle = missed_faults(&facts);
     for TimedFact { run_ns, rule, fact, .. } in facts {
         let is_before = run_ns <= until_ns;
         let word = match fact {

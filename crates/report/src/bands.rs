@@ -277,7 +277,7 @@ mod tests {
     fn a_fault_lasts_until_it_is_undone_and_what_is_over_at_once_until_it_is_done() {
         let ordered = |action: &str| Some(Fact::Ordered { action: action.into(), undo: false });
         let done = |action: &str, undo, failed| {
-            Some(Fact::Done { action: action.into(), undo, failed, disk: None })
+            Some(Fact::Done { action: action.into(), undo, failed, missed: false, disk: None })
         };
         let starting = Fact::State { state: NodeState::Starting, how: String::new() };
         let events = [
@@ -314,7 +314,13 @@ mod tests {
     #[test]
     fn a_triggered_fault_does_not_end_with_its_rule() {
         let ordered = Fact::Ordered { action: "kill".into(), undo: false };
-        let undone = Fact::Done { action: "kill".into(), undo: true, failed: false, disk: None };
+        let undone = Fact::Done {
+            action: "kill".into(),
+            undo: true,
+            failed: false,
+            missed: false,
+            disk: None,
+        };
         let ended = Fact::Ended { matched: 1, acted: 1, leaked: 0, cut_short: false };
         let events = [
             event(1, "new", "active", &[], active(&[])),

@@ -248,7 +248,13 @@ mod tests {
     #[test]
     fn a_killed_leader_is_down_starts_and_follows() {
         let order = Fact::Ordered { action: "kill".into(), undo: false };
-        let done = Fact::Done { action: "kill".into(), undo: false, failed: false, disk: None };
+        let done = Fact::Done {
+            action: "kill".into(),
+            undo: false,
+            failed: false,
+            missed: false,
+            disk: None,
+        };
         let events = [
             role(60, ReportedRole::Follower, Some(1)),
             event(399, "kill the leader", "kill n1", order),
@@ -284,7 +290,13 @@ mod tests {
 
     #[test]
     fn faults_give_the_states_of_a_cluster_that_raftq_did_not_start() {
-        let done = |undo| Fact::Done { action: "pause".into(), undo, failed: false, disk: None };
+        let done = |undo| Fact::Done {
+            action: "pause".into(),
+            undo,
+            failed: false,
+            missed: false,
+            disk: None,
+        };
         let events = [
             event(300, "still", "n1 pause done", done(false)),
             event(500, "still", "n1 resumed", done(true)),

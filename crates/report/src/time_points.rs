@@ -69,7 +69,13 @@ mod tests {
 
     #[test]
     fn moments_are_what_is_shown_as_nothing_else() {
-        let done = Fact::Done { action: "kill".into(), undo: false, failed: false, disk: None };
+        let done = Fact::Done {
+            action: "kill".into(),
+            undo: false,
+            failed: false,
+            missed: false,
+            disk: None,
+        };
         let phase = Fact::Phase { phase: "faults".into() };
         let violated = Fact::Violated { invariant: "election_safety".into() };
         let leads = Some(Fact::Role { role: ReportedRole::Leader, term: Some(2) });

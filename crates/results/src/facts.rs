@@ -97,6 +97,9 @@ pub enum Fact {
         /// Whether it failed.
         #[serde(default, skip_serializing_if = "is_false")]
         failed: bool,
+        /// Whether the fault has not had its effect. That may show only when it is undone.
+        #[serde(default, skip_serializing_if = "is_false")]
+        missed: bool,
         /// What a fault of a disk has met, when it is undone.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         disk: Option<DiskReport>,

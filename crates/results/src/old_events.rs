@@ -111,7 +111,13 @@ fn fault(Recorded { what, nodes, .. }: &Recorded) -> Option<Fact> {
         if is_ordered || is_over {
             return Some(Fact::Ordered { action, undo: is_over });
         }
-        (is_done || undo).then_some(Fact::Done { action, undo, failed: false, disk: None })
+        (is_done || undo).then_some(Fact::Done {
+            action,
+            undo,
+            failed: false,
+            missed: false,
+            disk: None,
+        })
     })
 }
 

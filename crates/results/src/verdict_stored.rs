@@ -132,6 +132,9 @@ pub struct Summary {
     /// What helps to understand the result.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<String>,
+    /// Whether no node has written a file.
+    #[serde(default, skip_serializing_if = "super::is_zero")]
+    pub is_in_memory: bool,
     /// For each node, the panic that ended it, or else another one in its log.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub panics: Vec<Panic>,

@@ -55,6 +55,9 @@ impl Controller {
             Some(Act::Fault { fault, .. }) if self.is_void(self.steps.faults[fault]) => {
                 "was ended before its fault began"
             }
+            Some(Act::Fault { fault, .. }) if self.has_only_missed(self.steps.faults[fault]) => {
+                "had no effect"
+            }
             // A fault that has failed has a gap of its own.
             _ => return Ok(()),
         };
@@ -65,6 +68,12 @@ impl Controller {
         let Some(Act::Fault { fault, .. }) = step.act else { return Ok(()) };
         let Some(names) = self.steps.skipped.get(&self.steps.faults[fault]) else { return Ok(()) };
         Err(format!("the step `{}` skipped {names}: {SKIPPED}", step.name))
+    }
+
+    /// Whether an optional fault has missed all its nodes. Any other has a gap of its own for that.
+    fn has_only_missed(&self, id: RuleId) -> bool {
+        let record = &self.records[id];
+        record.spec.is_optional && record.totals.misses >= record.totals.injections.max(1)
     }
 
     /// Whether the fault of a step has done nothing, and has no gap of its own for that.

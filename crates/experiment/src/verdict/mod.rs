@@ -130,6 +130,8 @@ pub struct Findings {
     pub several_leaders: Option<&'static str>,
     /// What helps to understand the result.
     pub notes: Vec<String>,
+    /// Whether no node has written a file.
+    pub is_in_memory: bool,
     /// The panic of each node.
     pub panics: Vec<Panic>,
     /// Whether the user ended the run early.
@@ -194,6 +196,7 @@ pub(crate) fn summarize(
         calls: found.loads.iter().map(|one| (one.workload.name(), one.counts.clone())).collect(),
         unmatched: run.adapter.unmatched(),
         notes: found.notes,
+        is_in_memory: found.is_in_memory,
         panics: found.panics,
         network,
         histories: found.loads.into_iter().map(|one| (one.history, one.judgement)).collect(),

@@ -12,7 +12,6 @@ use crate::state::{HELD, SUSPECTED, State, TRACED, whole_line};
 use crate::symptom::{is_about_time, violated};
 use crate::{doubts, survey, yaml};
 use raftq_common::Error;
-use raftq_experiment::notes::IN_MEMORY;
 use raftq_results::facts::Fact;
 use raftq_results::gap::Missing;
 use raftq_results::outcome::HOLDS;
@@ -93,7 +92,7 @@ pub(crate) fn count(state: &mut State, plan: &Plan, ended: &Ended) -> Counted {
             if ended.host.is_none() {
                 state.sources.learn(summary);
             }
-            state.is_in_memory |= summary.notes.iter().any(|it| it == IN_MEMORY);
+            state.is_in_memory |= summary.is_in_memory;
             state.notes.extend(summary.notes.iter().take(4).cloned());
             let (nodes, episodes) = (summary.nodes, shown.episodes.len());
             let effort = format!(", {nodes} nodes, {episodes} episodes, {new} new situations");
@@ -165,9 +164,13 @@ fn why_inconclusive(summary: &Summary, run: &Path) -> Option<String> {
     let open = open.min_by_key(|finding| !is_about_time(&finding.check));
     let ended = ended.filter(|_| open.is_some_and(|finding| !is_about_time(&finding.check)));
     let warning = || summary.network.warnings.first().cloned().unwrap_or_default();
-    let is_done = |fact| matches!(fact, Fact::Done { undo: false, failed: false, .. });
+    let facts: Vec<_> = StoredRun::at(run).facts().collect();
+    let missed = crate::trigger::missed_faults(&facts);
     let has_acted = summary.network.rules.iter().any(|rule| rule.acted > 0)
-        || StoredRun::at(run).facts().any(|it| is_done(it.fact));
+        || facts.iter().any(|event| {
+            matches!(event.fact, Fact::Done { undo: false, failed: false, .. })
+                && !missed.contains(&event.rule)
+        });
     ended
         .map(|gap| &gap.cause)
         .or(open.map(|finding| &finding.detail))

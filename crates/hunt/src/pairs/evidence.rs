@@ -1,6 +1,6 @@
 //! What the events of a run have to show, so that a pair counts as reached.
 
-use crate::trigger::idle_disk_faults;
+use crate::trigger::missed_faults;
 use raftq_common::file_operations::{FileOperation, FilePoint};
 use raftq_results::disk_report::DiskReport;
 use raftq_results::facts::Fact;
@@ -53,7 +53,7 @@ impl Evidence {
             match self {
                 Self::Came(_) => matches!(fact, Fact::Waited { came: true, .. }),
                 Self::Acted(step) => {
-                    (is_done && !idle_disk_faults(facts).contains(step))
+                    (is_done && !missed_faults(facts).contains(step))
                         || matches!(fact, Fact::Ended { acted: 1.., .. })
                 }
                 Self::UnderWay(_) => is_done && *run_ns > fault_ns,
@@ -108,6 +108,7 @@ mod tests {
             action: "disk".into(),
             undo,
             failed: false,
+            missed: false,
             disk: DiskReport::decode(what),
         };
         [TimedFact { run_ns: 5, rule: "a".into(), what: String::new(), nodes: Vec::new(), fact }]

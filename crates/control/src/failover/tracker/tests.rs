@@ -84,8 +84,13 @@ fn an_election_counts_once_and_only_for_the_fault_before_it() {
 #[test]
 fn a_kill_lasts_until_its_node_is_started() {
     let mut tracker = tracker();
-    let done =
-        |action: &str| Fact::Done { action: action.into(), undo: false, failed: false, disk: None };
+    let done = |action: &str| Fact::Done {
+        action: action.into(),
+        undo: false,
+        failed: false,
+        missed: false,
+        disk: None,
+    };
     report(&mut tracker, 0, "aaa");
     see(&mut tracker, 1, "kill", Fact::Ordered { action: "kill".into(), undo: false });
     see(&mut tracker, 1, "kill", ENDED);
@@ -109,7 +114,8 @@ fn a_pause_outlasts_a_start_but_not_a_restart() {
             tracker.ended_early(s(4), "pause", "a".into());
         }
         see(&mut tracker, t, action, Fact::Ordered { action: action.into(), undo });
-        let done = Fact::Done { action: action.into(), undo, failed: false, disk: None };
+        let done =
+            Fact::Done { action: action.into(), undo, failed: false, missed: false, disk: None };
         see(&mut tracker, t, action, done);
     }
     let [row] = &tracker.rows(s(9), None, None)[..] else { panic!("{tracker:?}") };
@@ -204,7 +210,7 @@ fn the_healing_of_a_node_begins_with_its_order_and_some_faults_have_none() {
             tracker,
             t + 2,
             "it",
-            Fact::Done { action: action.into(), undo, failed: false, disk: None },
+            Fact::Done { action: action.into(), undo, failed: false, missed: false, disk: None },
         );
     };
     let (mut paused, mut replaced) = (tracker(), tracker());
