@@ -10,7 +10,7 @@
 name: raftq
 services:
   agent:
-    image: localhost/raftq:0.3.0
+    image: localhost/raftq:0.4.0
     pull_policy: never
     command:
       - agent

@@ -11,7 +11,7 @@ spec:
       restartPolicy: Never
       containers:
         - name: raftq
-          image: localhost/raftq:0.3.0
+          image: localhost/raftq:0.4.0
           imagePullPolicy: Never
           args:
             - run

@@ -29,7 +29,7 @@ spec:
       tolerations: [{ operator: Exists }]
       containers:
         - name: agent
-          image: localhost/raftq:0.3.0
+          image: localhost/raftq:0.4.0
           imagePullPolicy: Never
           # In the host's cgroup namespace, the paths of other pods' cgroups fit the mount below.
           command: [nsenter, --target=1, --cgroup, --, raftq]
