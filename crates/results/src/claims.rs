@@ -1,7 +1,7 @@
 //! What a stored run shows of one check or invariant. Hunts and `retest` ask this.
 
 use super::gap::{Gap, Missing};
-use super::run_record::{Finding, restored};
+use super::run_record::Finding;
 use super::verdict_stored::Summary;
 use super::verdicts::{CheckVerdict, RunVerdict};
 use super::wire_outcome::InvariantOutcome;
@@ -36,7 +36,7 @@ impl Summary {
         let invariant = self.invariant(name);
         let mut claim = match invariant {
             Some(invariant) => Claim {
-                ledger: restored(invariant.verdict),
+                ledger: invariant.ledger(),
                 why: invariant.why.as_deref().unwrap_or_default().into(),
             },
             None => self.of_check(name, needs),
@@ -65,14 +65,20 @@ impl Summary {
     pub fn suspects(&self) -> Vec<Suspect> {
         let mut all = Vec::new();
         if let Some(wire) = &self.network.wire {
-            for open in wire.invariants.iter().filter(|one| one.verdict == CheckVerdict::Undecided)
-            {
+            let is_suspect = |one: &&InvariantOutcome| {
+                one.verdict == CheckVerdict::Undecided
+                    && (one.counts.suspect > 0 || one.counts.is_empty())
+            };
+            for open in wire.invariants.iter().filter(is_suspect) {
                 let warning = wire.warnings.iter().find(|alarm| alarm.invariant == open.invariant);
                 let why = open.why.as_deref().unwrap_or_default();
-                all.extend(warning.map(|warning| Suspect {
+                let detail = warning.map(|warning| format!("{} ({why})", warning.said));
+                // Only the first warnings are kept, and earlier releases have no counts.
+                let detail = detail.or((open.counts.suspect > 0).then(|| why.into()));
+                all.extend(detail.map(|detail| Suspect {
                     name: open.invariant.word().into(),
                     check: CheckName::Invariants.word().into(),
-                    detail: format!("{} ({why})", warning.said),
+                    detail,
                 }));
             }
         }

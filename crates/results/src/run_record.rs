@@ -161,7 +161,7 @@ impl From<Checked> for Finding {
 }
 
 /// The smallest ledger with a verdict that was read from a file.
-pub(super) fn restored(verdict: CheckVerdict) -> Ledger {
+fn restored(verdict: CheckVerdict) -> Ledger {
     match verdict {
         CheckVerdict::Holds => Outcome::Passed.into(),
         CheckVerdict::Violated => Outcome::Violated.into(),

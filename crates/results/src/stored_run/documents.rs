@@ -64,6 +64,9 @@ impl StoredRun<'_> {
         }
         let mut summary: Summary = serde_json::from_str(&text)
             .map_err(|e| format!("{at}: this was not written by raftq ({e})\n  {again}"))?;
+        // Up to release 0.4.0, only a note says that.
+        summary.is_in_memory |=
+            summary.notes.iter().any(|note| note.starts_with("no node has written a file"));
         summary.directory = self.directory.display().to_string();
         Ok(summary)
     }
