@@ -66,7 +66,7 @@ impl Bands<'_> {
             }
             Some(Fact::Ordered { action, undo: false }) => self.ordered(event, action),
             Some(Fact::Done { action, undo, failed, .. }) => {
-                self.done(event, action, *undo, *failed)
+                self.done(event, action, *undo, *failed);
             }
             Some(Fact::State { state: NodeState::Up | NodeState::Starting, .. }) => {
                 self.runs_again(event);
