@@ -139,6 +139,6 @@ fn a_hold_with_a_role_waits_for_the_same_rule_after_a_load() {
     ));
     let table = script::compile(&script.file).expect("it is right").table;
     let history = crate::world::run(&script, table);
-    let held = history.packets.iter().find(|packet| packet.from == 0 && packet.sent > 500);
-    assert_eq!(held.and_then(|packet| packet.arrived), Some(4_000), "{history}");
+    let first = history.packets.iter().find(|packet| packet.from == 0 && packet.sent > 500);
+    assert_eq!(first.and_then(|packet| packet.arrived), Some(4_000), "{history}");
 }

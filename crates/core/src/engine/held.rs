@@ -4,7 +4,7 @@
 //! heap has all its memory from the start: a push never allocates, and is refused at the limit of a
 //! queue.
 
-use super::{Facts, Outlet, Token};
+use super::{Facts, Full, Outlet, Token};
 use crate::rules::table::Mark;
 use crate::time::Nanos;
 use std::cmp::{Ordering, Reverse};
@@ -91,13 +91,13 @@ impl Holder {
     }
 
     /// Adds a packet, or refuses it at the limit of its queue.
-    pub fn push(&mut self, held: Held) -> Result<(), Held> {
+    pub fn push(&mut self, held: Held) -> Result<(), Full> {
         let copies = held.token.queue == COPIES;
         let limit = if copies { COPIES_HELD_MAX } else { self.limit };
         let place = self.place(held.token);
         let count = &mut self.per_queue[place];
         if *count as usize >= limit {
-            return Err(held);
+            return Err(Full);
         }
         *count += 1;
         self.by_rules += usize::from(held.by.is_some());
