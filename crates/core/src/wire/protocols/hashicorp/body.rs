@@ -1,9 +1,9 @@
 //! The map of a request or a response, read pair by pair, so that a large one need not be complete.
 
 use crate::packet::Endpoint;
-use crate::wire::Step;
 use crate::wire::change::{Change, Form, Suffrage, Tag};
 use crate::wire::decoder::KEPT_MAX;
+use crate::wire::decoder::Step;
 use crate::wire::format::Format;
 use crate::wire::message::{Entry, Group, Member, MemberChanges, Position};
 use crate::wire::protocols::msgpack::{Stop, Values};
