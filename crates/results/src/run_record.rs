@@ -1,6 +1,6 @@
 //! The record of a run: what was asked for, what was judged, and every gap.
 //!
-//! [`RunRecord::decide`] derives a run's verdict from the ledgers of its checks. A run holds only if
+//! [`RunRecord::decide`] derives a run's verdict from the ledgers of its checks. It holds only if
 //! a check holds, every named one was made, none is violated or undecided, and no gap prevents it.
 
 use super::gap::{Gap, Missing};

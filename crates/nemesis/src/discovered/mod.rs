@@ -171,12 +171,7 @@ impl Found {
         // Messages between peers that use TLS cannot be read.
         let is_readable = !members.iter().any(|member| member.is_peer_tls);
         let written = table.and_then(|table| table.protocol);
-        // A rule file may change what is checked in the adapter's protocol.
-        let is_other = |own: &Protocol| {
-            written.is_none_or(|written| written.name != own.name || written.description.is_none())
-        };
-        let protocol = adapter.protocol().filter(|own| !by.is_empty() && is_other(own)).or(written);
-        let protocol = protocol.filter(|_| is_readable);
+        let protocol = choose_protocol(adapter.protocol().filter(|_| !by.is_empty()), written);
         let more_ports = listed::more_ports(adapter, &members);
         Ok(Self {
             more_ports,
@@ -187,7 +182,7 @@ impl Found {
             by: by.to_owned(),
             is_listed: table.is_some(),
             listed,
-            protocol,
+            protocol: protocol.filter(|_| is_readable),
             adapter: adapter.clone(),
             places: all,
             followed,
@@ -500,4 +495,12 @@ fn scalar(text: &str) -> String {
     let stays_text =
         text.starts_with(char::is_alphabetic) && !text.chars().all(char::is_alphabetic);
     if is_plain && stays_text { text.to_owned() } else { serde_json::json!(text).to_string() }
+}
+
+/// The adapter's protocol, unless a rule file changes what is checked in that one.
+fn choose_protocol(of_adapter: Option<Protocol>, written: Option<Protocol>) -> Option<Protocol> {
+    let is_other = |own: &Protocol| {
+        written.is_none_or(|written| written.name != own.name || written.description.is_none())
+    };
+    of_adapter.filter(is_other).or(written)
 }
