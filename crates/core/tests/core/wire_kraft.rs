@@ -186,6 +186,7 @@ fn two_records_of_voters_in_one_append_may_be_the_same() {
     let changes = appends.rfind(|changes| changes.last().is_some()).expect("a change");
     changes.push(changes.indexes().last().expect("its index") + 1, changes.last());
     changes.push(changes.indexes().last().expect("its index") + 1, changes.last());
+    drop(appends);
     assert!(!is_violated(&record, Invariant::OneChange));
 }
 
