@@ -32,12 +32,20 @@ const BUGS: [Bug; 10] = [
     Bug::AlwaysTruncate,
 ];
 
+/// Seeds that have shown defects, and that the sample does not reach.
+const KEPT: &[u64] = &[
+    1_068, 1_234, 1_658, 2_594, 2_924, 5_290, 5_368, 5_746, 5_751, 12_979, 13_479, 19_989, 25_713,
+    27_770, 30_990, 31_167, 32_955, 38_529, 54_475, 54_527, 56_374, 57_839, 58_397, 75_521,
+];
+
 /// At least so many seeds.
 fn seeds(count: u64) -> impl Iterator<Item = u64> {
     let number = |name| std::env::var(name).map_or(0, |text| text.parse().expect("a number"));
     let (first, seconds) = (number("RAFTQ_EVIDENCE_SEED"), number("RAFTQ_EVIDENCE_SECONDS"));
     let end = Deadline::after(Duration::from_secs(seconds));
-    (first..).take_while(move |seed| seed - first < count || !end.passed())
+    (first..)
+        .take_while(move |seed| seed - first < count || !end.passed())
+        .chain(KEPT.iter().copied())
 }
 
 /// One of these bugs.
@@ -137,6 +145,20 @@ impl Run {
         Self { quirks: header.quirks.expect("quirks"), events, ..*self }
     }
 
+    /// Whether it counts a message as not judged that proves the first alarm of the `whole` run.
+    fn doubts_evidence_of(&self, whole: &Self) -> bool {
+        let [mut other, mut own] = [whole, self].map(|run| Observer::new().with_quirks(run.quirks));
+        whole.events.iter().for_each(|event| other.see(event));
+        let alarm = other.alarms().iter().min_by_key(|alarm| alarm.at).expect("an alarm");
+        let is_evidence = |seen: &Seen| alarm.evidence.iter().any(|proof| proof.at == seen.at);
+        self.events.iter().any(|event| {
+            let before = own.outcomes(alarm.invariant).unjudged();
+            own.see(event);
+            matches!(event, Event::Seen(seen) if is_evidence(seen))
+                && own.outcomes(alarm.invariant).unjudged() > before
+        })
+    }
+
     /// Its part of the summary, as a later command reads it, and its exit code.
     fn judge(&self) -> (WireOutcome, u8) {
         let mut observer = Observer::new().with_quirks(self.quirks).with_memory(self.memory);
@@ -180,11 +202,11 @@ fn generated_evidence_of_an_illegal_act_is_never_a_pass() {
         // Later ones may follow from the first, in a cluster that no model describes.
         let Some(&(at, invariant)) = truth.illegal.first() else { continue };
         for event in &run.events {
-            let before = observer.passed(invariant);
+            let before = observer.outcomes(invariant).passed;
             observer.see(event);
             if matches!(event, Event::Seen(seen) if seen.at == at) {
                 assert_eq!(
-                    observer.passed(invariant),
+                    observer.outcomes(invariant).passed,
                     before,
                     "seed {seed}: {invariant:?}: {event:?}"
                 );
@@ -202,11 +224,13 @@ fn generated_evidence_that_is_removed_from_a_violation_is_missed() {
         let ((run, _), dice) = (Run::generate(seed, bug(seed, &BUGS)), &mut Dice(seed));
         let ((whole, _), removal) = (run.judge(), Removal::draw(dice));
         let Some(alarm) = whole.alarms.first() else { continue };
-        let (rest, code) = run.without(removal, dice).recorded().judge();
+        let reduced = run.without(removal, dice).recorded();
+        let (rest, code) = reduced.judge();
         let [before, after] =
             [&whole, &rest].map(|wire| wire.invariants[alarm.invariant as usize].counts);
-        let is_named =
-            after.verdict() == CheckVerdict::NotMade || after.unjudged() > before.unjudged();
+        let is_named = after.verdict() == CheckVerdict::NotMade
+            || after.unjudged() > before.unjudged()
+            || reduced.doubts_evidence_of(&run);
         assert!(code != HOLDS || is_named, "seed {seed}: {removal:?} hides {alarm:?}: {after}");
         hidden += u32::from(after.violated == 0);
     }

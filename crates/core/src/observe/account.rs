@@ -22,8 +22,16 @@ impl Account {
         self.why = Some(why);
     }
 
+    /// Takes back its passes, because they cannot stand in for the tests that were not judged.
+    pub(super) fn void_passes(&mut self, why: &'static str) {
+        let passed = std::mem::take(&mut self.ledger.passed);
+        self.ledger.record_many(Outcome::Unknown, passed);
+        self.why.get_or_insert(why);
+    }
+
     /// `unmet` is the reason if nothing was tested.
     pub(super) fn state(&self, unmet: &'static str) -> InvariantState {
+        let unmet = if self.ledger.unknown > 0 { "no test could be judged" } else { unmet };
         let why = self.why.unwrap_or(unmet);
         match self.ledger.verdict() {
             CheckVerdict::Holds => InvariantState::Holds(self.ledger.passed),

@@ -4,6 +4,7 @@ use super::account::Account;
 use super::alarm_text::{Names, Sentence};
 use super::incarnations::Incarnations;
 use super::losses::Losses;
+use super::variations::may_precede_storage;
 use super::{Seen, premises};
 use crate::time::Nanos;
 pub use crate::wire::Invariant;
@@ -72,6 +73,22 @@ impl Alarms {
     /// Counts a test that leaves its invariant undecided.
     pub(super) fn doubt(&mut self, invariant: Invariant, outcome: Outcome, why: &'static str) {
         self.accounts[invariant as usize].doubt(outcome, why);
+    }
+
+    /// Takes back second votes that a restart at this time explains, if it is reported after them.
+    pub(super) fn excuse_unstored_votes(&mut self, restart: Nanos, lives: &Incarnations) {
+        let guarantees = self.quirks.guarantees;
+        let is_explained = |alarm: &mut Alarm| {
+            let [one, other] = &alarm.evidence[..] else { return false };
+            alarm.invariant == Invariant::OneVote
+                && !(guarantees.stores_term_first && guarantees.stores_own_vote_first)
+                && alarm.at >= restart
+                && [one, other].iter().any(|vote| may_precede_storage(vote.message.kind))
+                && !lives.is_same_process(one, other)
+        };
+        for _ in 0..self.list.extract_if(.., is_explained).count() {
+            self.record(Invariant::OneVote, Outcome::Excused);
+        }
     }
 
     /// The number of violations found. Those beyond the limit may be counted more than once.

@@ -33,6 +33,8 @@ const CANDIDATES_MAX: usize = 16;
 const MEMBERS_MAX: usize = 1_024;
 
 const TWO_NAMES: &str = "one node has sent as two members: correct `from`, or leave it out";
+const MISSED_REQUEST: &str =
+    "violated, unless a vote belongs to a later term, whose request was missed; run it again";
 
 /// The sender of a message. The first member on a node is known by that node, because responses
 /// may not contain its id.
@@ -123,6 +125,8 @@ pub(super) struct GroupState {
     votes_forgotten: u64,
     /// The highest term in which each member requested votes.
     asked: FxHashMap<Member, u64>,
+    /// Whether a request may be missing there. One that is seen later may still be older.
+    has_gap: bool,
     pub(super) ballots: Ballots,
     /// The first member that sent from each node, in each of its lives.
     first: FxHashMap<(NodeId, u32), Member>,
@@ -145,6 +149,7 @@ impl GroupState {
             vote_order: VecDeque::new(),
             votes_forgotten: 0,
             asked: FxHashMap::default(),
+            has_gap: false,
             ballots: Ballots::default(),
             first: FxHashMap::default(),
             terms: FxHashMap::default(),
@@ -336,6 +341,12 @@ impl GroupState {
     /// Forgets the vote requests, because messages were missed that may include newer ones.
     pub(super) fn miss(&mut self) {
         self.asked.clear();
+        self.has_gap = true;
+    }
+
+    /// Whether a granted vote may have the term that its sender had before.
+    const fn may_have_old_votes(&self, context: &Context<'_>) -> bool {
+        !context.quirks.guarantees.vote_has_new_term || self.ballots.has_old_terms
     }
 
     /// Notes that a member grants a vote.
@@ -349,7 +360,7 @@ impl GroupState {
         keep: &mut SharedMessage<'_>,
         context: &mut Context<'_>,
     ) {
-        let may_be_old = !context.quirks.guarantees.vote_has_new_term || self.ballots.has_old_terms;
+        let may_be_old = self.may_have_old_votes(context);
         match keep.seen.message.to {
             Some(candidate) if !may_be_old || self.asked.get(&candidate) == Some(&term) => {
                 self.vote(voter, term, candidate, keep, context);
@@ -396,6 +407,9 @@ impl GroupState {
                 self.votes.insert((voter, term), Vote { candidate, seen: keep.arc() });
             }
             return context.alarms.record(Invariant::OneVote, Outcome::Excused);
+        }
+        if self.has_gap && self.may_have_old_votes(context) {
+            return context.alarms.doubt(Invariant::OneVote, Outcome::Suspect, MISSED_REQUEST);
         }
         let hint = Variation::AsyncStorage.hint(fits, context.quirks);
         let how = |seen: &Seen, candidate: Member| {

@@ -344,7 +344,12 @@ impl Logs {
     /// Checks that the log with which a leader was elected reaches what was committed before.
     fn complete(&self, state: &GroupState, earlier: u64, later: u64, context: &mut Context<'_>) {
         let Some(claim) = self.claims.get(&earlier) else { return };
-        let Some((led, last, request)) = state.elected_with(later, context.lives) else { return };
+        let Some((led, last, request)) = state.elected_with(later, context.lives) else {
+            if state.leaders.contains_key(&later) {
+                context.alarms.record(Invariant::LeaderCompleteness, Outcome::Unknown);
+            }
+            return;
+        };
         let top = claim.top.as_ref().filter(|(top, said)| {
             top.term > last.term && context.lives.is_same_process(said, &claim.seen)
         });

@@ -81,7 +81,7 @@ use incarnations::Incarnations;
 use logs::{Logs, Sender};
 use losses::Losses;
 use members::Members;
-use raftq_common::ledger::Outcome;
+use raftq_common::ledger::{Ledger, Outcome};
 use raftq_common::number::to_u32;
 use replaced::Replaced;
 use rustc_hash::{FxHashMap, FxHashSet};
@@ -164,10 +164,10 @@ impl Observer {
         self
     }
 
-    /// How many tests of an invariant have passed so far.
+    /// The outcomes of the tests of an invariant so far, without accusations.
     #[must_use]
-    pub const fn passed(&self, invariant: Invariant) -> u64 {
-        self.alarms.accounts[invariant as usize].ledger.passed
+    pub const fn outcomes(&self, invariant: Invariant) -> Ledger {
+        self.alarms.accounts[invariant as usize].ledger
     }
 
     /// Sets when the rules' clock started, if events count from an earlier time; [`Nanos::MAX`]
@@ -220,6 +220,7 @@ impl Observer {
             Event::Replaced { at, node } => self.moment(at, What::Ended(node)),
             Event::Started { at, node } => {
                 self.lives.started(at, node);
+                self.alarms.excuse_unstored_votes(at, &self.lives);
                 self.moment(at, What::Started(node));
             }
             Event::Ended { at, node } => {
@@ -366,6 +367,12 @@ impl Observer {
         }
         for (_, why) in doubtful.iter().rev().filter(|(alarm, _)| alarm.invariant == invariant) {
             account.doubt(Outcome::Suspect, why);
+        }
+        if matches!(invariant, Invariant::KeepsEntries | Invariant::VotesUpToDate)
+            && self.quirks.is_described
+            && self.conformance.misses_promises()
+        {
+            account.void_passes("responses name no entry: describe their `id` or `match_index`");
         }
         self.replaced.add_to(&mut account, invariant);
         self.doubts.add_to(&mut account, invariant);

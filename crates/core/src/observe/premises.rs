@@ -21,6 +21,8 @@ pub(super) fn of(invariant: Invariant, evidence: &[Seen], declared: Guarantees) 
     let reads_appends = stands_again
         || (invariant == CommitsOwnTerm && has_response)
         || (invariant.needs_all_messages() && invariant != MajorityElects);
+    // Commits show who the voters are.
+    let reads_commits = reads_appends || invariant == MajorityElects;
     let reads_responses = reads_appends && invariant != OneChange;
     let reads_refusal =
         invariant == KeepsEntries && any(&|seen| seen.message.granted == Some(false));
@@ -32,9 +34,9 @@ pub(super) fn of(invariant: Invariant, evidence: &[Seen], declared: Guarantees) 
         stands_in_new_term: stands_again,
         pre_vote_has_next_term: invariant == TermsHold && has(Kind::PreVoteRequest),
         vote_has_new_term: is(&[OneVote, MajorityElects, VotesUpToDate]),
-        response_has_own_term: reads_appends || (invariant == TermsHold && has_response),
+        response_has_own_term: reads_commits || (invariant == TermsHold && has_response),
         response_has_new_term: reads_responses,
-        catch_up_is_visible: reads_appends,
+        catch_up_is_visible: reads_commits,
         other_has_no_entries: is(&[AcceptsMatch, KeepsEntries, VotesUpToDate]),
         only_leaders_send_snapshots: invariant == AcceptsMatch || has(Kind::Snapshot),
         all_get_content: invariant == LogMatching,

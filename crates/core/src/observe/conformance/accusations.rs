@@ -7,6 +7,7 @@ use super::bounds::Cluster;
 use super::checks::{self, Act, Charge, Check, Facts, Judgement, Reads};
 use crate::observe::alarm::{ALARMS_MAX, Alarm, Context};
 use crate::observe::{Seen, alarm_text};
+use crate::rules::table::CLIENTS;
 use crate::time::Nanos;
 use crate::wire::{Invariant, Kind, Message, Quirks};
 use raftq_common::ledger::Outcome;
@@ -61,6 +62,8 @@ pub(super) struct Accusations {
     accepted: i64,
     /// How many responses had an index that only a match index explains.
     matched: u8,
+    /// By how many the acknowledgements of unknown entries outnumber the others.
+    pub(super) unsure: i64,
 }
 
 impl Accusations {
@@ -191,6 +194,19 @@ impl Accusations {
     }
 }
 
+const IMPOSSIBLE_QUORUM: &str = "the `quorums` need more nodes than the cluster has; correct them";
+
+/// Whether no cluster of this size can keep an invariant, with the quorums that were declared.
+fn needs_impossible_quorum(invariant: Invariant, facts: &Facts<'_>) -> bool {
+    let needed = match (invariant, facts.quirks.quorums) {
+        (Invariant::MajorityElects, Some(quorums)) => quorums.elect,
+        (Invariant::MajorityCommits | Invariant::CommitsOwnTerm, Some(quorums)) => quorums.commit,
+        _ => return false,
+    };
+    let nodes = facts.names.nodes.iter().filter(|name| *name != CLIENTS).count();
+    (1..needed as usize).contains(&nodes)
+}
+
 impl Judge<'_, '_> {
     /// Makes all checks on what the sender does.
     pub(super) fn check(&mut self, cluster: &Cluster, act: Act<'_>) {
@@ -203,7 +219,10 @@ impl Judge<'_, '_> {
                 Judgement::Passed => Outcome::Passed,
                 Judgement::Excused => Outcome::Excused,
                 Judgement::Unknown => Outcome::Unknown,
-                Judgement::Accused(charge) => {
+                Judgement::Accused(mut charge) => {
+                    if needs_impossible_quorum(check.invariant, &facts) {
+                        charge.doubt = Some(IMPOSSIBLE_QUORUM);
+                    }
                     self.accusations.add(check, charge, &sent.seen);
                     Outcome::Violated
                 }

@@ -5,7 +5,7 @@
 
 use super::Sent;
 use super::history::History;
-use super::repairs::Repair;
+use super::repair_state::Repair;
 use super::roster::{Members, Roster};
 use super::voters::{Nodes, Voters};
 use crate::observe::{NodeState, Seen};
@@ -53,6 +53,8 @@ pub(super) struct Node {
     pub(super) stored: Option<Promise>,
     /// What it seems to have acknowledged beyond that, in a response that does not show it.
     pub(super) possible: Option<Promise>,
+    /// That without the last request, which it may not have read yet.
+    pub(super) probable: Option<Promise>,
     /// The most that such responses can have acknowledged.
     pub(super) utmost: Option<Promise>,
     pub(super) repair: Repair,
@@ -156,6 +158,8 @@ pub(super) struct Progress {
     /// A request that was delivered after it had left the leader's term, and its message that shows
     /// that.
     pub(super) outdated: Option<[Arc<Seen>; 2]>,
+    /// The first such message, at which `timely_end` has stopped.
+    pub(super) first_left: Option<Arc<Seen>>,
     /// A refusal that the leader has not yet responded to.
     pub(super) refusal: Option<Arc<Seen>>,
     /// An append, and how often the leader has responded to a refusal with it.
@@ -213,6 +217,12 @@ impl Leader {
 }
 
 impl Progress {
+    /// Whether it needs an entry of an earlier leader, and has not been seen to accept behind that.
+    pub(super) fn has_unchecked_base(&self) -> bool {
+        let has_base = self.base.as_ref().is_some_and(|(base, _)| base.index > 0);
+        has_base && !self.has_accepted && !self.has_unlisted
+    }
+
     pub(super) fn copy(&self) -> u64 {
         self.acknowledged.as_ref().map_or(0, |(index, _)| *index)
     }
@@ -324,10 +334,12 @@ impl Cluster {
         true
     }
 
-    /// Whether a node may have had a newer log than one with this last entry, before a term.
-    pub(super) fn may_be_newer(&self, node: NodeId, last: Position, before: u64) -> bool {
-        let mut leaders = self.leaders().filter(|(term, _)| (last.term..before).contains(term));
-        leaders.any(|(term, leader)| {
+    /// Whether a node may have had a newer log than one with this last entry, up to a term.
+    pub(super) fn may_be_newer(&self, node: NodeId, last: Position, until: u64) -> bool {
+        let mut terms = self.terms.iter().filter(|(term, _)| (last.term..=until).contains(term));
+        terms.any(|(&term, state)| {
+            // A candidate may have won, and written entries that it has not sent.
+            let Some(leader) = &state.leader else { return state.candidates.contains_key(&node) };
             let has_more =
                 |progress: &Progress| progress.end > if term == last.term { last.index } else { 0 };
             leader.node == node || leader.followers.get(&node).is_some_and(has_more)
@@ -408,6 +420,7 @@ impl Cluster {
         let left = self.nodes.get(&sent.to).and_then(|it| it.state.term.zip(it.entered.clone()));
         let Some(progress) = self.progress(term, sent.to) else { return };
         if let Some((_, left)) = left.filter(|(later, _)| *later > term) {
+            progress.first_left.get_or_insert_with(|| Arc::clone(&left));
             progress.outdated = Some([left, Arc::clone(&sent.seen)]);
         } else {
             progress.timely_end = progress.timely_end.max(end.unwrap_or(0));

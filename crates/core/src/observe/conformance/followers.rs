@@ -3,7 +3,8 @@
 
 use super::bounds::{Cluster, Credit, Promise};
 use super::checks::Act;
-use super::repairs::{self, Repair};
+use super::repair_state::Repair;
+use super::repairs;
 use super::{Judge, Sent};
 use crate::observe::Seen;
 use crate::observe::model::{Request, adopted_term};
@@ -21,14 +22,16 @@ pub(super) fn response(cluster: &mut Cluster, sent: &Sent, judge: &mut Judge<'_,
     };
     if let Some(last) = message.index.filter(|_| is_last) {
         judge.check(cluster, Act::ShowsEnd(last));
+    } else if is_last && message.kind == Kind::AppendResponse {
+        judge.require(Invariant::KeepsEntries);
     }
     let Some(term) = term_answered(cluster, sent, judge) else {
         judge.require(Invariant::AcceptsLeader);
         return Credit::None;
     };
     if message.granted == Some(false) {
-        repairs::refuse(cluster, sent, judge);
         refuse(cluster, sent, term, judge);
+        repairs::refuse(cluster, sent, judge);
         let is_of_append = message.kind == Kind::AppendResponse;
         return if is_of_append { Credit::Refusal(term) } else { Credit::None };
     }
@@ -58,6 +61,7 @@ pub(super) fn response(cluster: &mut Cluster, sent: &Sent, judge: &mut Judge<'_,
         };
         if let Some(index) = least.filter(|index| *index > 0 && sent.term == Some(term)) {
             acknowledge(cluster, sent, Position { index, term }, judge);
+            judge.accusations.unsure -= 1;
         }
         if let Some(progress) = cluster.progress(term, sent.from) {
             progress.shown = progress.shown.max(least.or(matched).unwrap_or(0));
@@ -67,13 +71,18 @@ pub(super) fn response(cluster: &mut Cluster, sent: &Sent, judge: &mut Judge<'_,
         if !is_of_heartbeat && (least.is_none() || most > least || sent.term != Some(term)) {
             let likely = most.min(message.index.filter(|_| is_last).or(most));
             may_acknowledge(cluster, sent, term, likely, delivered);
+            judge.accusations.unsure += i64::from(least.is_none());
             judge.require(Invariant::KeepsEntries);
         }
     } else if message.granted.is_none() && !has_no_entries {
+        judge.require(Invariant::AcceptsLeader);
         judge.require(Invariant::KeepsEntries);
     }
     if has_no_entries {
         return Credit::None;
+    }
+    if cluster.progress(term, sent.from).is_some_and(|progress| progress.has_unchecked_base()) {
+        judge.require(Invariant::AcceptsMatch);
     }
     let most = requests.iter().map(|it| it.end.unwrap_or(u64::MAX)).max();
     let matched = matched.filter(|_| is_trusted);
@@ -104,14 +113,22 @@ fn may_acknowledge(
     likely: Option<u64>,
     delivered: u64,
 ) {
+    let previous = cluster.progress(term, sent.from).map_or(0, |progress| progress.previous);
     let up_to = |index: u64| Promise {
         entry: cluster.entry(term, index.min(delivered)),
         term,
         seen: Arc::clone(&sent.seen),
     };
     let possible = likely.filter(|_| sent.term.is_none_or(|own| own == term)).map(up_to);
+    let probable = possible.as_ref().map(|possible| up_to(possible.entry.index.min(previous)));
     let utmost = up_to(delivered);
     let node = cluster.nodes.entry(sent.from).or_default();
+    let is_newer = |new: &Promise| {
+        node.stored.as_ref().is_none_or(|stored| stored.entry.index < new.entry.index)
+    };
+    if probable.as_ref().is_some_and(is_newer) {
+        (node.probable, node.repair) = (probable, Repair::default());
+    }
     node.possible = possible.or(node.possible.take());
     node.utmost = node.utmost.take().filter(|known| known.term > term).or(Some(utmost));
 }
@@ -177,6 +194,7 @@ fn acknowledge(
         judge.check(cluster, Act::AcceptsBehind { term, base: &base });
     }
     let node = cluster.nodes.entry(sent.from).or_default();
+    node.probable = None;
     for unsure in [&mut node.possible, &mut node.utmost] {
         unsure.take_if(|known| (known.term, known.entry.index) <= (term, index));
     }
@@ -199,6 +217,9 @@ fn refuse(cluster: &mut Cluster, sent: &Sent, term: u64, judge: &mut Judge<'_, '
     // This may be the response to the request that an earlier one was taken to accept.
     cluster.nodes.entry(sent.from).or_default().possible.take_if(|possible| possible.term == term);
     cluster.progress(term, sent.from)?.latest_end = None;
+    if quirks.guarantees.refusal_names_previous && sent.seen.message.index.is_none() {
+        judge.require(Invariant::KeepsEntries);
+    }
     let index = sent.seen.message.index.filter(|it| *it > 0 && sent.term == Some(term))?;
     if quirks.guarantees.refusal_names_previous {
         judge.check(cluster, Act::RefusesBehind { term, index });

@@ -2,6 +2,7 @@
 
 use super::bounds::{Cluster, Credit, Promise};
 use super::checks::Act;
+use super::repair_state::Repair;
 use super::voters::may_be_unsent;
 use super::{Judge, Sent, directory_ids, elections, quorums, repairs};
 use crate::observe::Seen;
@@ -60,6 +61,10 @@ pub(super) fn request(
             if commit > committed {
                 quorums::commit(cluster, term, commit, judge);
                 judge.require(Invariant::MajorityCommits);
+                // It may have learnt that from an earlier leader, or have counted copies.
+                if cluster.entry(term, commit).term != term {
+                    judge.require(Invariant::CommitsOwnTerm);
+                }
             }
         }
     } else if shown.any(|at| at.term > term) {
@@ -136,8 +141,7 @@ fn raise_commit(
     if has_counted_itself && !judge.accusations.has_unknown_members {
         let (entry, seen) = (cluster.entry(term, commit), Arc::clone(&sent.seen));
         let node = cluster.nodes.entry(sent.from).or_default();
-        (node.stored, node.repair) =
-            (Some(Promise { entry, term, seen }), repairs::Repair::default());
+        (node.stored, node.repair) = (Some(Promise { entry, term, seen }), Repair::default());
     }
 }
 

@@ -30,6 +30,7 @@ mod followers;
 mod history;
 mod leaders;
 mod quorums;
+mod repair_state;
 mod repairs;
 mod roster;
 mod voters;
@@ -97,6 +98,8 @@ pub(super) struct Conformance {
     /// The end of the last gap, and the time of the first message since then.
     began: Nanos,
     first: Option<Nanos>,
+    /// For each group, a term that may have begun before the end of that gap.
+    begun: FxHashMap<Group, u64>,
     /// Whether reading began before the nodes did, and has had no gap.
     is_from_start: bool,
     has_message: bool,
@@ -113,7 +116,7 @@ impl Conformance {
             Event::Delivered { flow, way, .. } => self.deliver(flow, way),
             Event::ReadAll { since, at } => {
                 if since > Nanos::ZERO && since >= self.began {
-                    self.begin_again(at);
+                    self.after_gap(at, 0);
                 }
                 self.accusations.confirm(at, context);
             }
@@ -121,8 +124,12 @@ impl Conformance {
                 let is_whole = coverage.lost + coverage.unread + coverage.misread == 0;
                 self.accusations.finish(is_whole, context);
             }
+            Event::Missed { at, .. } => {
+                self.has_message = true;
+                self.after_gap(at, 1);
+            }
             // A node that raftq did not restart may have any data.
-            Event::Missed { at, .. } | Event::Replaced { at, .. } => self.begin_again(at),
+            Event::Replaced { at, .. } => self.after_gap(at, 0),
             Event::Members { are_changing, .. } => {
                 self.is_from_start |= !self.has_message;
                 self.is_changing = Some(are_changing);
@@ -136,9 +143,25 @@ impl Conformance {
         }
     }
 
+    /// Begins again. Late requests of the terms so far, and of so many `unseen` ones, do not count
+    /// as the start of an election.
+    fn after_gap(&mut self, at: Nanos, unseen: u64) {
+        let mut begun = std::mem::take(&mut self.begun);
+        for (group, cluster) in &self.clusters {
+            let seen = cluster.nodes.values().filter_map(|node| node.state.term).max();
+            if begun.len() < WATCHED_MAX || begun.contains_key(group) {
+                let known = begun.entry(*group).or_default();
+                *known = seen.map_or(0, |term| term.saturating_add(unseen)).max(*known);
+            }
+        }
+        self.begin_again(at);
+        self.begun = begun;
+    }
+
     /// Forgets all messages so far, and the accusations that are not confirmed.
     pub(super) fn begin_again(&mut self, at: Nanos) {
         self.clusters.clear();
+        self.begun.clear();
         self.requests.begin_again(at);
         self.accusations.withdraw();
         self.withheld.clear();
@@ -167,6 +190,11 @@ impl Conformance {
     /// Why what followers have acknowledged was checked only in part.
     pub(super) fn unpaired(&self) -> Option<&'static str> {
         self.requests.is_out_of_step().then_some(UNPAIRED)
+    }
+
+    /// Whether most responses do not show what they acknowledge.
+    pub(super) const fn misses_promises(&self) -> bool {
+        self.accusations.unsure > 0 && !self.accusations.has_indexes()
     }
 
     /// The violations that may have another explanation, each with that.
@@ -199,7 +227,7 @@ impl Conformance {
         }
         self.has_message = true;
         let Some((from, to)) = ends.filter(|_| message.group != Group::UNKNOWN) else {
-            return self.begin_again(seen.at);
+            return self.after_gap(seen.at, 0);
         };
         // The observer counts the messages of further groups as a gap.
         if self.clusters.len() == WATCHED_MAX && !self.clusters.contains_key(&message.group) {
@@ -214,7 +242,8 @@ impl Conformance {
         {
             // Pre-votes have no term, so the first one may show long after the gap.
             let begins_now = !is_settling && message.kind == Kind::VoteRequest;
-            cluster.unwatched = cluster.unwatched.max(term - u64::from(begins_now));
+            let begun = self.begun.get(&message.group).copied().unwrap_or(0);
+            cluster.unwatched = cluster.unwatched.max(begun).max(term - u64::from(begins_now));
         }
         let named = [(message.from, from), (message.to, to)];
         let members = named.map(|it| cluster.roster.locate(quirks.configurations.and(it.0), it.1));

@@ -6,44 +6,22 @@
 use super::bounds::Cluster;
 use super::checks::Act;
 use super::{Judge, Sent};
-use crate::observe::Seen;
-use crate::wire::Kind;
-use std::collections::VecDeque;
+use crate::wire::{Invariant, Kind};
 use std::sync::Arc;
 
-/// Limit of the requests that are kept for a node. The oldest is forgotten first.
-const REQUESTS_MAX: usize = 256;
-
-/// What has happened since the last acknowledgement of a node.
-#[derive(Debug, Default)]
-pub(super) struct Repair {
-    /// The requests of leaders that were delivered to it.
-    pub(super) requests: VecDeque<Arc<Seen>>,
-    pub(super) forgotten: usize,
-    /// Its last refusal after a restart, and their number.
-    pub(super) refusal: Option<Arc<Seen>>,
-    pub(super) refusals: usize,
-    /// Whether a leader has gone back in its log after such a refusal.
-    pub(super) has_gone_back: bool,
-}
-
-impl Repair {
-    pub(super) fn deliver(&mut self, request: &Arc<Seen>) {
-        if self.requests.len() == REQUESTS_MAX {
-            self.requests.pop_front();
-            self.forgotten += 1;
-        }
-        self.requests.push_back(Arc::clone(request));
-    }
-}
-
-/// Notes a refusal, if its sender has restarted since its last promise.
-pub(super) fn refuse(cluster: &mut Cluster, sent: &Sent, judge: &Judge<'_, '_>) -> Option<()> {
+/// Notes a refusal, if its sender has restarted since its last promise. It may have lost entries.
+pub(super) fn refuse(cluster: &mut Cluster, sent: &Sent, judge: &mut Judge<'_, '_>) -> Option<()> {
     let node = cluster.nodes.get_mut(&sent.from)?;
     let incarnation = |seen| judge.context.lives.place(seen).incarnation;
-    if incarnation(&node.stored.as_ref()?.seen)? < incarnation(&sent.seen)? {
+    if incarnation(&node.probable.as_ref().or(node.stored.as_ref())?.seen)?
+        < incarnation(&sent.seen)?
+    {
         node.repair.refusal = Some(Arc::clone(&sent.seen));
         node.repair.refusals += 1;
+        judge.require(Invariant::KeepsEntries);
+    } else {
+        // Even before a restart it does not have what it seemed to have.
+        node.probable = None;
     }
     Some(())
 }

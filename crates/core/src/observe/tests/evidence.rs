@@ -82,6 +82,29 @@ fn a_new_leader_shows_such_a_loss_too() {
 }
 
 #[test]
+fn a_new_leader_that_sends_its_whole_log_without_a_conflict_shows_a_loss() {
+    let suspects = |unanswered: &str| {
+        let script = format!(
+            "{}{unanswered}; start n2; n3>n1 vote 3 last 12/2; n1>n3 granted 3; \
+             n3>n2 append 3 at 12/2; n2>n3 declined 3; n3>n2 append 3 at 0/0 + 1/1a",
+            acknowledged(0)
+        );
+        kept(&script, described_quirks(false)).suspect
+    };
+    assert_eq!(["", &behind(12)].map(suspects), [1, 0]);
+}
+
+#[test]
+fn responses_that_name_no_entry_can_show_a_loss_but_prove_nothing() {
+    let mut quirks = described_quirks(false);
+    quirks.guarantees.responds_on_connection = false;
+    let after = |rest: &str| kept(&(acknowledged(0) + rest), quirks);
+    let repair = |to| after(&format!("start n2; {}; n2>n1 declined 2; {}", behind(9), behind(to)));
+    assert_eq!([4, 8].map(|to| repair(to).suspect), [1, 0]);
+    assert_eq!(after("start n2; n2>n3 vote 3 last 9/2").passed, 0);
+}
+
+#[test]
 fn a_posted_refusal_of_a_later_append_is_a_suspect() {
     let (took, declined) = ("n2>n1 took 2 2 posted", "n2>n1 declined 2 2 posted");
     assert_eq!(kept(&format!("{took}; {}; {declined}", behind(2)), STRICT).suspect, 1);

@@ -182,6 +182,14 @@ fn declared_quorums_replace_majorities() {
 }
 
 #[test]
+fn quorums_of_more_than_all_nodes_accuse_none() {
+    let observer = observe(&of_four("n3>n1 granted 2", 2), "quorums: { elect: 20, commit: 20 }");
+    assert_eq!(violated(&observer), []);
+    let state = observer.finish().state_of(Invariant::MajorityElects);
+    assert!(matches!(state, Some(InvariantState::Open(why)) if why.contains("more nodes")));
+}
+
+#[test]
 fn quorums_that_do_not_intersect_never_hold() {
     for script in [&of_four("n3>n1 granted 2", 1), "n1>n2 beat 2; n1>n3 beat 2; n1>n4 beat 2"] {
         for sizes in ["elect: 3, commit: 1", "elect: 2, commit: 3"] {

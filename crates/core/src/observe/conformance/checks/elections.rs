@@ -13,7 +13,12 @@ pub(super) fn majority(facts: &Facts<'_>, act: Act<'_>) -> Judgement {
     let candidate = facts.cluster.candidate(term, leader);
     let (granted, refused) = candidate.map_or((own, own), |it| (it.votes, it.refusals));
     if granted.count() >= voters.votes_needed(facts.quirks) {
-        return Judgement::Passed;
+        // Until a commit shows the voters, a node that was not asked yet may be one.
+        let mut all = voters;
+        if facts.cluster.voters.known == Nodes::default() {
+            facts.cluster.nodes.keys().for_each(|node| all.add(*node));
+        }
+        return Judgement::passed_if(granted.count() >= all.votes_needed(facts.quirks));
     }
     let others = granted.iter().filter(|node| *node != leader).map(|node| facts.names.node(node));
     let others: Vec<_> = others.collect();

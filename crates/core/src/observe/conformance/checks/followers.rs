@@ -30,7 +30,15 @@ fn accepts(facts: &Facts<'_>, term: u64, matched: Option<u64>) -> Judgement {
     let Some(leader) = cluster.leader(term) else { return Judgement::Unknown };
     let Some(progress) = leader.followers.get(&sent.from) else { return Judgement::Unknown };
     let Some([left, request]) = &progress.outdated else {
-        return Judgement::passed_if(sent.term.is_some_and(|own| own <= term));
+        // It may respond to an earlier term of its receiver.
+        let is_paired = facts.requests.len() == 1;
+        let has_led_before =
+            || cluster.leaders().any(|(led, old)| led < term && old.node == sent.to);
+        let has_new_entry = matched.is_some_and(|index| cluster.entry(term, index).term == term);
+        let is_of_term = leader.node == sent.to && (has_new_entry || !has_led_before());
+        return Judgement::passed_if(
+            sent.term.is_some_and(|own| is_of_term && own == term || is_paired && own <= term),
+        );
     };
     // No request that came in time had this entry.
     let is_late = term > cluster.unwatched
@@ -49,6 +57,10 @@ fn accepts(facts: &Facts<'_>, term: u64, matched: Option<u64>) -> Judgement {
                 && (guarantees.index_is_match || guarantees.index_is_last)
         }
     };
+    // What rests on `timely_end` needs the node to have stayed out of the term since then.
+    let first_left =
+        progress.first_left.as_ref().filter(|_| !is_certain || facts.quirks.followers_pull);
+    let left = first_left.unwrap_or(left);
     let [then, now] = [left, &sent.seen].map(|seen| facts.lives.place(seen).life);
     let may_be_lost =
         may_precede_storage(left.message.kind) && !facts.lives.is_same_process(left, &sent.seen);

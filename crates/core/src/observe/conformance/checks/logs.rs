@@ -1,7 +1,7 @@
 //! The rule that a log keeps what its node has promised, and the ways in which a node shows it.
 
-use super::super::bounds::{Leader, Promise};
-use super::super::repairs::Repair;
+use super::super::bounds::{Cluster, Leader, Promise};
+use super::super::repair_state::Repair;
 use super::{Act, Charge, Facts, Judgement};
 use crate::observe::Seen;
 use crate::observe::alarm_text::{AT, Names, Sentence};
@@ -29,25 +29,32 @@ pub(super) struct Binding<'f> {
 
 /// The promises that bind the sender or the receiver of a message.
 pub(super) fn promises<'f>(facts: &Facts<'f>, node: NodeId) -> impl Iterator<Item = Binding<'f>> {
-    let Facts { cluster, sent, lives, .. } = *facts;
+    let Facts { cluster, sent, lives, .. } = facts;
     let now = lives.place_at(Some(node), &sent.seen);
-    let has_data =
-        move |promise: &&Promise| now.life.is_some() && lives.place(&promise.seen).life == now.life;
     let is_running =
         move |promise: &&Promise| now.incarnation.is_some() && lives.place(&promise.seen) == now;
-    let known = cluster.nodes.get(&node).filter(|_| !facts.damaged.contains(&node));
-    let all = known.into_iter().flat_map(move |known| {
+    let all = cluster.nodes.get(&node).into_iter().flat_map(move |known| {
         [
-            (known.stored.as_ref().filter(has_data), None),
+            (known.stored.as_ref(), None),
             (known.shown.as_ref().filter(is_running), None),
-            (known.possible.as_ref().filter(has_data), Some(UNPAIRED)),
+            (known.possible.as_ref(), Some(UNPAIRED)),
         ]
     });
-    let has_loss = lives.any_wiped() || !facts.damaged.is_empty();
-    all.filter_map(move |(promise, doubt)| {
-        let kept = cluster.kept(node, promise?, has_loss);
-        (kept.index > 0).then_some(Binding { promise: promise?, kept, doubt })
-    })
+    all.filter_map(move |(promise, doubt)| binding(facts, node, promise?, doubt))
+}
+
+/// What is left of a promise, if its node still has its data.
+fn binding<'f>(
+    facts: &Facts<'f>,
+    node: NodeId,
+    promise: &'f Promise,
+    doubt: Option<&'static str>,
+) -> Option<Binding<'f>> {
+    let Facts { cluster, sent, lives, damaged, .. } = facts;
+    let life = lives.place_at(Some(node), &sent.seen).life?;
+    let has_data = lives.place(&promise.seen).life == Some(life) && !damaged.contains(&node);
+    let kept = cluster.kept(node, promise, lives.any_wiped() || !damaged.is_empty());
+    (has_data && kept.index > 0).then_some(Binding { promise, kept, doubt })
 }
 
 /// What a node has promised, as the beginning of a template with the time of the promise.
@@ -152,8 +159,11 @@ fn goes_back(
     repair: &Repair,
 ) -> Judgement {
     let Facts { cluster, sent, lives, .. } = facts;
-    let stored = promises(facts, sent.to).find(|bound| bound.doubt.is_none());
-    let Some(Binding { promise, kept, .. }) = stored.filter(|bound| index < bound.kept.index)
+    let probable = cluster.nodes.get(&sent.to).and_then(|node| node.probable.as_ref());
+    let probable = probable.and_then(|promise| binding(facts, sent.to, promise, None));
+    let stored = || promises(facts, sent.to).find(|bound| bound.doubt.is_none());
+    let Some(Binding { promise, kept, .. }) =
+        probable.or_else(stored).filter(|bound| index < bound.kept.index)
     else {
         return Judgement::NotApplicable;
     };
@@ -172,9 +182,13 @@ fn goes_back(
     // Later ones may go too far, if each refusal of a pipeline causes one.
     let Guarantees { refusal_has_last_index, refusal_names_previous, .. } = facts.quirks.guarantees;
     let progress = cluster.leader(term).and_then(|leader| leader.followers.get(&sent.to));
-    let follows_hint = !(repair.has_gone_back || refusal_has_last_index || refusal_names_previous)
-        && promise.term == term
-        && progress.is_some_and(|progress| index < progress.copy());
+    let is_too_far = if promise.term == term {
+        progress.is_some_and(|progress| index < progress.copy())
+    } else {
+        index == 0 && !may_conflict_from_start(cluster, sent.to, promise, term)
+    };
+    let follows_hint =
+        is_too_far && !(repair.has_gone_back || refusal_has_last_index || refusal_names_previous);
     if refusal.message.term > Some(term) || !(has_refused_own || follows_hint) {
         return Judgement::Unknown;
     }
@@ -188,6 +202,15 @@ fn goes_back(
     Judgement::Accused(Charge { doubt: Some(REPAIRED), ..charge })
 }
 
+/// Whether the leader of a term may find a conflict in the first term of a node's log. Many leaders
+/// then send that whole term again.
+fn may_conflict_from_start(cluster: &Cluster, node: NodeId, promise: &Promise, term: u64) -> bool {
+    let Some(old) = cluster.leader(promise.entry.term) else { return true };
+    let has_earlier_term = old.elected_with.is_some_and(|start| start.index > 0) && old.commit > 0;
+    let got = old.followers.get(&node).map(|progress| cluster.entry(term, progress.end));
+    !has_earlier_term && got.is_none_or(|last| last.term != promise.entry.term)
+}
+
 /// Compares a message with the promises of its sender. `what` has the message in words. One that
 /// `seems_later` than the promises is a suspect even if nothing proves that order.
 fn compare(
@@ -198,7 +221,13 @@ fn compare(
 ) -> Judgement {
     let utmost = facts.cluster.nodes.get(&facts.sent.from).and_then(|node| node.utmost.as_ref());
     let has_all = utmost.is_none_or(|utmost| !is_lost(utmost.entry, utmost));
+    // The leader of a later term has not shortened the log that this message shows.
+    let latest = facts.cluster.leaders().next_back().map(|(term, _)| term);
+    let own = facts.sent.seen.message.term;
+    let is_overtaken =
+        latest > own || (latest == own && !facts.sent.seen.message.kind.is_response());
     Judgement::worst(promises(facts, facts.sent.from).map(|Binding { promise, kept, doubt }| {
+        let has_all = has_all && !(is_overtaken && is_lost(promise.entry, promise));
         let doubt = match (is_lost(kept, promise), is_before(promise, facts)) {
             (false, true) => return Judgement::passed_if(has_all),
             (false, false) => return Judgement::NotApplicable,
@@ -230,7 +259,10 @@ fn is_before(promise: &Promise, facts: &Facts<'_>) -> bool {
         .get(&facts.sent.from)
         .filter(|_| now.message.kind == Kind::PreVoteRequest);
     let answered = answered.and_then(|it| it.pre_votes.get(&facts.sent.to)?.last());
-    term.is_some_and(|term| term > promise.term)
+    // An earlier process may have been in a later term, without storing it.
+    let may_be_older = !now.message.kind.is_response()
+        && before.zip(after).is_none_or(|(before, after)| before > after);
+    term.is_some_and(|term| term > promise.term && !may_be_older)
         || answered.is_some_and(|since| then.at < *since)
         || before.zip(after).is_some_and(|(before, after)| before < after)
         || facts.requests.first().is_some_and(|request| then.at < request.seen.at)

@@ -11,7 +11,7 @@ mod quorums;
 
 use super::Sent;
 use super::bounds::{Cluster, Promise};
-use super::repairs::Repair;
+use super::repair_state::Repair;
 use super::voters::Nodes;
 use crate::membership::Membership;
 use crate::observe::alarm::Key;

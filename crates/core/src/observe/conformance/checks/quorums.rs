@@ -21,6 +21,10 @@ pub(super) fn elects(facts: &Facts<'_>, act: Act<'_>) -> Judgement {
 
 pub(super) fn commits(facts: &Facts<'_>, act: Act<'_>) -> Judgement {
     let Act::CountsCopies { term, commit, tally } = act else { return Judgement::NotApplicable };
+    let shown = facts.cluster.leader(term).map_or(0, |leader| leader.shown_by(commit));
+    if tally.missed.is_none() && shown < tally.nodes.count() {
+        return Judgement::Unknown;
+    }
     let earlier = facts.cluster.leader(term).into_iter().flat_map(acknowledgements);
     count(facts, term, tally, earlier, || commit_text(facts, term, commit) + " with the copies")
 }
