@@ -121,6 +121,10 @@ def run(raftq, out, scenario, adapter, alone=True):
         if former["stamp"] == stamp and not is_doubtful:
             return Cell(former["code"], former["summary"], former["output"])
     shutil.rmtree(folder, ignore_errors=True)
+    # --adapter replaces the variant of the scenario.
+    variants = Path("adapters", adapter.split(":")[0], "adapter.yaml").read_text()
+    if "variant: small-log" in Path(scenario).read_text() and "\n  small-log:" in variants:
+        adapter += ":small-log"
     command = [raftq, "run", scenario, "--quiet", "--seed", "1"]
     ended = subprocess.run(
         [*command, "--adapter", adapter, "--out", folder],

@@ -273,7 +273,7 @@ impl WireOutcome {
     /// Whether no message could be read, and a decoder has seen that the reason is TLS.
     #[must_use]
     pub fn is_under_tls(&self) -> bool {
-        self.coverage.messages == 0 && self.coverage.why == Some("TLS")
+        self.coverage.messages == 0 && self.coverage.why == Some(raftq_core::wire::TLS)
     }
 
     /// The outcomes of all tests.

@@ -27,7 +27,8 @@ pub(super) const OLDER: &str = "the connection is older than raftq";
 pub(super) const EVICTED: &str = "more than 1,024 connections were open";
 pub(super) const AFTER_RESET: &str = "the connection went on after a reset";
 pub(super) const UNDESCRIBED: &str = "the connection does not begin as described";
-pub(super) const TLS: &str = "TLS";
+/// The cause that stands for encrypted connections, also in records.
+pub const TLS: &str = "TLS";
 pub(super) const NO_SECRET: &str = "TLS, and no node has given away its secrets";
 pub(super) const UNLISTED: &str = "a process that is no node exchanges Raft messages with one";
 pub(super) const PROGRAM_WAITS: &str = "the decoder program finds no end of a message";

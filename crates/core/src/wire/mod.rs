@@ -54,7 +54,7 @@ mod stream_tests;
 mod test_driver;
 pub mod tls;
 
-pub use balance::{Balance, Cause, Unread};
+pub use balance::{Balance, Cause, TLS, Unread};
 pub use coverage::Coverage;
 pub use decoder::{Connection, Decoder, Emit, Shared, Step, Way};
 pub use guarantees::Guarantees;

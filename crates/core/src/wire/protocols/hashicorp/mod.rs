@@ -28,6 +28,7 @@ mod tests;
 
 use super::msgpack::{Stop, Values};
 use crate::membership::TakesEffect;
+use crate::wire::balance::TLS;
 use crate::wire::decoder::{Connection, Decoder, Emit, KEPT_MAX, Shared, Step, Unframed, Way};
 use crate::wire::guarantees::Guarantees;
 use crate::wire::message::{Entry, Kind, Member, Message, Position};
@@ -346,7 +347,7 @@ impl Decoder for Hashicorp {
                 Err(Stop::Short(needed)) if needed <= KEPT_MAX as u64 => {
                     return Step::Need(to_usize(needed));
                 }
-                Err(_) if bytes.starts_with(&[0x16, 3]) => return Step::Lost("TLS"),
+                Err(_) if bytes.starts_with(&[0x16, 3]) => return Step::Lost(TLS),
                 Err(_) => return Step::Mismatch("neither a request nor a response"),
             },
         };

@@ -18,7 +18,8 @@
 //!   requested one. A granted vote's term is kept if both are the same, and if this connection had
 //!   the request as well.
 //! - A leader brings a follower up to date with appends as they were once stored, with the leaders
-//!   and terms of that time, on a subject of their own. Those are [`Kind::Other`].
+//!   and terms of that time, on a subject of their own. Those are [`Kind::Other`]. One with a
+//!   snapshot is a [`Kind::Snapshot`] without a term.
 //!
 //! Messages are text lines with little-endian payloads. A member ID has eight characters.
 //!
@@ -33,6 +34,7 @@ mod payload;
 #[cfg(test)]
 mod tests;
 
+use crate::wire::balance::TLS;
 use crate::wire::decoder::{
     Connection, Decoder, Emit, KEPT_MAX, PendingRequest, Shared, Step, Unframed, Way,
 };
@@ -41,7 +43,7 @@ use crate::wire::guarantees::Guarantees;
 use crate::wire::message::{Entry, Group, Kind, Message, Position};
 use crate::wire::protocol::{Protocol, Quirks, UsualPorts};
 use line::{Head, Line, NoLine};
-use payload::{APPEND_LEN, Entries};
+use payload::{APPEND_LEN, Entries, FRONT_LEN};
 use rustc_hash::FxHashMap;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -178,6 +180,9 @@ impl Nats {
         let asked_here = asked_here.filter(|_| asked.is_some());
         let mut message = of(Kind::Other, group);
         message.to = asked.and_then(|asked| asked.from);
+        if kind == Some(Kind::Other) && payload::has_snapshot(body) {
+            message.kind = Kind::Snapshot;
+        }
         if let Some(answer) = payload::vote_answer(body)
             && matches!(kind, None | Some(Kind::VoteRequest))
         {
@@ -306,7 +311,7 @@ impl Decoder for Nats {
         }
         if head.subject.is_some() {
             // Too large to be kept: only its first part is read, and no entry is hashed.
-            let front = len + head.header + APPEND_LEN;
+            let front = len + head.header + FRONT_LEN;
             match bytes.get(len + head.header..front) {
                 Some(body) => self.read(way, &head, body, false, (known, emit)),
                 None if front > KEPT_MAX => return Step::Lost("a header larger than any"),
@@ -365,7 +370,7 @@ fn no_line(bytes: &[u8]) -> Step {
         // The first chunk of an S2 or Snappy stream.
         Step::Lost("compressed: set the cluster's compression to off")
     } else if bytes.starts_with(&[0x16, 3]) {
-        Step::Lost("TLS")
+        Step::Lost(TLS)
     } else {
         Step::Mismatch("not a line of a route")
     }

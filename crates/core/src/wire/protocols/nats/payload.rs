@@ -7,6 +7,10 @@ use xxhash_rust::xxh3::xxh3_64;
 pub(super) const APPEND_LEN: usize = 42;
 /// The type of an append's entry that asks a member to start an election.
 const TRANSFER: u8 = 5;
+/// The type of an entry that is a snapshot.
+const SNAPSHOT: u8 = 6;
+/// Bytes of an append up to the type of its first entry.
+pub(super) const FRONT_LEN: usize = APPEND_LEN + 5;
 
 /// A candidate's request for votes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -106,6 +110,12 @@ pub(super) fn append(bytes: &[u8], whole: bool) -> Option<Append> {
             _ => entries(bytes, count)?,
         },
     })
+}
+
+/// Whether an append begins with a snapshot.
+pub(super) fn has_snapshot(bytes: &[u8]) -> bool {
+    append(bytes, false).is_some_and(|append| append.entries != Entries::None)
+        && bytes.get(FRONT_LEN - 1) == Some(&SNAPSHOT)
 }
 
 /// The hash covers the entries, their count and their sizes, but not the bytes before and after:

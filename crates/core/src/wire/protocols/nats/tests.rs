@@ -226,6 +226,20 @@ fn an_append_too_large_to_keep_is_reported_without_its_hash() {
 }
 
 #[test]
+fn a_snapshot_for_a_follower_has_no_term() {
+    let at = Position { index: 12, term: 2 };
+    for size in [8, 2 * KEPT_MAX] {
+        let stored = append_bytes(2, 12, at, &[(6, &vec![7; size]), (2, b"peers")]);
+        let all = decoded(&[
+            (HERE, &append(5, 15, at, &[])),
+            (BACK, &append_answer(1, 11, 0, " $NRG.CR.a")),
+            (HERE, &message("$NRG.CR.a $NRG.CP.b", &stored)),
+        ]);
+        assert_eq!((all[2].kind, all[2].to, all[2].term), (Kind::Snapshot, id(FOLLOWER), None));
+    }
+}
+
+#[test]
 fn catching_up_is_never_a_leaders_word() {
     let at = Position { index: 12, term: 2 };
     let stored = append_bytes(2, 12, at, &[(0, b"after-0")]);
