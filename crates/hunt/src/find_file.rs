@@ -58,6 +58,8 @@ impl FindFile {
         find.violates = find.violates.iter().map(|name| word(name)).collect();
         let unprovable = needs::missing_variants(&find.variants, &scenario.adapter);
         scenario.adapter = in_full(&of_scenario(&scenario.adapter, path));
+        let protocol = scenario.load_adapter().ok().and_then(|adapter| adapter.protocol());
+        let unprovable = unprovable.or_else(|| needs::weaker_protocol(&find, protocol?.quirks));
         let table = scenario.rehearse(Some(MOST_GENERAL))?.table;
         let names = table.steps.all.iter().map(|it| &it.name);
         let names = names.chain(table.rules.iter().map(|it| &it.name));

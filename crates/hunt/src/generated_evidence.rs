@@ -182,3 +182,15 @@ fn a_weaker_promise_is_no_fix() {
     summary.promises.insert(Operation::Read, Promise::Stale);
     assert_eq!(needs::judge(&find, &[], &summary).ledger.verdict(), CheckVerdict::Undecided);
 }
+
+#[test]
+fn a_weaker_protocol_is_no_fix() {
+    use raftq_core::membership::Quorums;
+    use raftq_core::wire::{Guarantees, Quirks};
+    let evidence = vec![raftq_common::ledger::Source::Messages];
+    let find = Find { evidence, guarantees: vec!["stores_term_first".into()], ..Find::default() };
+    let same = Quirks { guarantees: Guarantees::of(|_| true), ..Quirks::NONE };
+    let flexible = Quirks { quorums: Some(Quorums { elect: 3, commit: 1 }), ..same };
+    let is_weaker = |quirks| needs::weaker_protocol(&find, quirks).is_some();
+    assert_eq!([same, Quirks::NONE, flexible].map(is_weaker), [false, true, true]);
+}

@@ -3,7 +3,7 @@
 use crate::symptom::{Symptom, evidence_of, is_within};
 use raftq_common::check::CheckName;
 use raftq_common::ledger::{CheckVerdict, Ledger, Outcome, Source};
-use raftq_core::wire::Invariant;
+use raftq_core::wire::{Invariant, Quirks};
 use raftq_harness::adapter::{Adapter, variants_of};
 use raftq_harness::system::{Extra, Operation, Promise};
 use raftq_results::claims::Claim;
@@ -13,7 +13,10 @@ use raftq_scenario::{Find, Scenario};
 /// A find of this violation, with what has shown it in this run.
 pub(crate) fn of_violation(symptom: &Symptom, summary: &Summary, adapter: &str) -> Find {
     let is_of_history = evidence_of(summary, &symptom.check).is_some();
+    let mut alarms = summary.network.wire.iter().flat_map(|wire| &wire.alarms);
+    let alarm = alarms.find(|alarm| alarm.invariant.word() == symptom.name);
     Find {
+        guarantees: alarm.map(|alarm| alarm.rests_on.clone()).unwrap_or_default(),
         violates: vec![symptom.name.clone()],
         evidence: summary.sources_of(&symptom.name),
         promised: promised(summary).filter(|_| is_of_history).collect(),
@@ -62,6 +65,19 @@ pub(crate) fn missing_variants(needed: &[String], adapter: &str) -> Option<Strin
              or remove it from the file if the bug does not need it"
         )
     })
+}
+
+/// Why no run with this protocol can show a fix, if it allows what the find has accused.
+pub(crate) fn weaker_protocol(find: &Find, quirks: Quirks) -> Option<String> {
+    let dropped = find.guarantees.iter().find(|word| !quirks.guarantees.has(word));
+    let has_other_quorums =
+        find.evidence.contains(&Source::Messages) && find.quorums != quirks.quorums;
+    let seen_with = dropped.map(|word| format!("the guarantee `{word}`"));
+    let seen_with = seen_with.or(has_other_quorums.then(|| "other `quorums`".into()))?;
+    Some(format!(
+        "the bug was seen with {seen_with}; restore the protocol, or delete the find if that was \
+         wrong"
+    ))
 }
 
 /// Whether only a change of the adapter can keep a scenario from making this check. A find may

@@ -104,7 +104,9 @@ impl Shrink {
         let name = finds::name_of(symptom, &best.scenario, &original);
         evidence.keep_find(&run, &name)?;
         let summary = &StoredRun::at(&run).summary().map_err(Error::new)?;
+        let quirks = StoredRun::at(&run).messages().ok().and_then(|file| file.header().quirks);
         let find = Find {
+            quorums: quirks.and_then(|quirks| quirks.quorums),
             name: Some(name),
             trigger: best.sample.trigger().into_iter().collect(),
             failed: best.sample.rate().filter(|_| is_fair),

@@ -147,4 +147,18 @@ mod tests {
         assert_eq!(Vec::from_iter(sample.trigger()), ["cut acted"]);
         assert_eq!(sample.rate(), Some((2, 5)));
     }
+
+    #[test]
+    fn a_fault_has_acted_if_it_had_its_effect_on_one_node() {
+        let done = |node: &str, undo, missed| TimedFact {
+            run_ns: 0,
+            rule: "skew".into(),
+            what: String::new(),
+            nodes: vec![node.into()],
+            fact: Fact::Done { action: "clock".into(), undo, failed: false, missed, disk: None },
+        };
+        let facts = [done("n1", false, false), done("n1", true, true), done("n2", false, false)];
+        assert!(missed_faults(&facts[..2]).contains("skew"));
+        assert!(missed_faults(&facts).is_empty());
+    }
 }

@@ -2,7 +2,8 @@
 
 use raftq_common::check::CheckName;
 use raftq_common::ledger::Source;
-use raftq_core::wire::Invariant;
+use raftq_core::membership::Quorums;
+use raftq_core::wire::{Guarantees, Invariant};
 use raftq_core::yaml::diagnostic::{Diagnostic, nearest, quote};
 use raftq_core::yaml::document::Node;
 use raftq_core::yaml::reader::Reader;
@@ -10,8 +11,18 @@ use raftq_harness::system::Operation;
 use raftq_harness::workloads;
 use serde_json::{Value, json};
 
-const KEYS: &[&str] =
-    &["name", "violates", "says", "trigger", "failed", "evidence", "variants", "promised"];
+const KEYS: &[&str] = &[
+    "name",
+    "violates",
+    "says",
+    "trigger",
+    "failed",
+    "evidence",
+    "variants",
+    "promised",
+    "guarantees",
+    "quorums",
+];
 
 /// The operations for which an adapter makes a promise.
 pub(super) const OPERATIONS: [Operation; 6] = {
@@ -41,6 +52,10 @@ pub struct Find {
     pub variants: Vec<String>,
     /// The operations that the adapter has to promise as linearizable.
     pub promised: Vec<Operation>,
+    /// The guarantees that the violation rests on. The protocol has to keep them.
+    pub guarantees: Vec<String>,
+    /// The quorums that the protocol had, if they were no majorities.
+    pub quorums: Option<Quorums>,
 }
 
 impl Find {
@@ -55,6 +70,8 @@ impl Find {
             "evidence": (!self.evidence.is_empty()).then_some(&self.evidence),
             "variants": (!self.variants.is_empty()).then_some(&self.variants),
             "promised": (!self.promised.is_empty()).then_some(&self.promised),
+            "guarantees": (!self.guarantees.is_empty()).then_some(&self.guarantees),
+            "quorums": self.quorums,
             "failed": self.failed.map(|(failed, of)| format!("{failed} of {of}")),
         })
     }
@@ -73,6 +90,8 @@ pub(super) fn read(reader: &mut Reader<'_>, node: &Node) -> Option<Find> {
         evidence: reader.field(&object, "evidence", sources).unwrap_or_default(),
         variants: reader.field(&object, "variants", texts).unwrap_or_default(),
         promised: reader.field(&object, "promised", operations).unwrap_or_default(),
+        guarantees: reader.field(&object, "guarantees", guarantees).unwrap_or_default(),
+        quorums: reader.field(&object, "quorums", quorums),
         violates: reader
             .field(&object, "violates", |reader, node| reader.one_or_list(node, violation))?,
     })
@@ -86,6 +105,20 @@ fn sources(reader: &mut Reader<'_>, node: &Node) -> Option<Vec<Source>> {
 fn operations(reader: &mut Reader<'_>, node: &Node) -> Option<Vec<Operation>> {
     let words = OPERATIONS.map(|operation| (operation.word(), operation));
     reader.one_or_list(node, |reader, node| Some(reader.one_of(node, words)?.value))
+}
+
+fn guarantees(reader: &mut Reader<'_>, node: &Node) -> Option<Vec<String>> {
+    let words = || Guarantees::WORDS.iter().map(|word| (*word, *word));
+    reader.one_or_list(node, |reader, node| Some(reader.one_of(node, words())?.value.into()))
+}
+
+fn quorums(reader: &mut Reader<'_>, node: &Node) -> Option<Quorums> {
+    let object = reader.object(node, "`quorums`", &["elect", "commit"])?;
+    let [elect, commit] = ["elect", "commit"].map(|key| {
+        reader.require(&object, key, "`quorums`", "write `{ elect: 3, commit: 1 }`");
+        reader.field(&object, key, |reader, node| Some(reader.whole_u32(node)?.value))
+    });
+    Some(Quorums { elect: elect?, commit: commit? })
 }
 
 /// The name of a check or an invariant. An anomaly or the place of a panic may follow a colon.
@@ -170,6 +203,8 @@ mod tests {
             evidence: Source::ALL.into(),
             variants: vec!["small-log".into()],
             promised: OPERATIONS.into(),
+            guarantees: vec!["index_is_match".into()],
+            quorums: Some(Quorums { elect: 3, commit: 1 }),
         };
         assert_eq!(parse(&find.json().to_string()), Ok(find));
     }

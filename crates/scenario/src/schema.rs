@@ -5,6 +5,7 @@ use crate::find::OPERATIONS;
 use raftq_common::ledger::Source;
 use raftq_common::time::Nanos;
 use raftq_core::rules::values::scalar;
+use raftq_core::wire::Guarantees;
 use raftq_core::yaml::word::all_words;
 use raftq_harness::system::Operation;
 use raftq_harness::workloads::{self, Setting, Unit};
@@ -131,6 +132,16 @@ fn find() -> Value {
             "promised",
             &some_of(&OPERATIONS.map(Operation::word)),
             "The operations that the adapter has to promise as linearizable in a trial.",
+        ),
+        key(
+            "guarantees",
+            &some_of(Guarantees::WORDS),
+            "The guarantees that the violation rests on. The protocol of a trial needs them.",
+        ),
+        key(
+            "quorums",
+            &json!({ "type": "object" }),
+            "The `quorums` of the protocol when the bug was seen. A trial needs the same.",
         ),
     ]);
     schema["required"] = json!(["violates"]);

@@ -118,15 +118,15 @@ fn judge(
         Some(ViolatingRun { forgets, seconds: state.seconds, ..found })
     };
     // A violation of safety explains the doubts of its run. A known time limit does not.
-    let is_unsafe = violated(summary).any(|finding| !is_about_time(&finding.check));
-    let doubts = if is_unsafe { Vec::new() } else { doubts::all(path, summary) };
+    let violates_safety = violated(summary).any(|finding| !is_about_time(&finding.check));
+    let doubts = if violates_safety { Vec::new() } else { doubts::all(path, summary) };
     let all = [None].into_iter().chain(doubts.into_iter().map(Some)).filter_map(read);
     let found = all.min_by_key(|found| state.known.has(found));
     let proven = found.as_ref().filter(|found| !found.is_unproven);
     let blamed = proven.map(|found| found.moves.as_slice()).unwrap_or_default();
     let reached = state.matrix.learn(&plan.pairs, (&run, shown), blamed);
     if let Some(found) = found {
-        return add(state, found, is_unsafe);
+        return add(state, found, violates_safety);
     }
     match (why_inconclusive(summary, path), reached) {
         (Some(why), _) | (None, Reached::Nothing(why)) => Counted::new("undecided", Some(why)),
@@ -136,9 +136,10 @@ fn judge(
 }
 
 /// Adds a violation or a suspicion.
-fn add(state: &mut State, mut found: ViolatingRun, is_unsafe: bool) -> Counted {
+fn add(state: &mut State, mut found: ViolatingRun, violates_safety: bool) -> Counted {
     let (key, is_known) = (found.key(), state.known.has(&found));
-    let is_certain = is_unsafe || is_known || state.found.iter().any(|other| other.key() == key);
+    let is_certain =
+        violates_safety || is_known || state.found.iter().any(|other| other.key() == key);
     let is_find = is_certain && !found.is_unproven;
     let (word, list) = if is_find {
         ("violated", &mut state.found)

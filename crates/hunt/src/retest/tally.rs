@@ -75,7 +75,7 @@ struct Stretched {
     needed: u64,
     failed: u64,
     passed: u64,
-    /// Those that have passed, and had the whole trigger. Other durations may not allow that.
+    /// Those that have passed, and had the whole trigger. A fix needs one of them.
     with_trial: u64,
     unjudged: u64,
 }
@@ -127,6 +127,9 @@ impl Tally {
         } else if is_stretched {
             self.stretched.passed += 1;
             self.stretched.with_trial += trials.min(1);
+            if let Some(part) = rounds.iter().find_map(missing) {
+                self.obstacle = absence_of(part);
+            }
         } else if trials == 0 {
             self.idle(rounds.iter().find_map(missing).map_or_else(ended, |part| absence_of(part)));
         } else {
@@ -162,6 +165,7 @@ impl Tally {
     fn ledger(&self) -> Ledger {
         let (mut ledger, stretched) = (self.plain(), &self.stretched);
         ledger += counted(stretched.passed, stretched.failed).requiring(stretched.needed);
+        ledger += counted(stretched.with_trial, 0).requiring(stretched.needed.min(1));
         ledger.record_many(Outcome::Missing, self.unprovable.is_some().into());
         ledger
     }
@@ -230,6 +234,9 @@ impl Tally {
             }
             (.., Some(why)) => format!("{reached}, but {why}"),
             _ if *passed == 0 && *runs > 0 => format!("no trial in {runs} runs: {obstacle}"),
+            _ if self.has_enough_trials() && stretched.passed >= stretched.needed => {
+                format!("{reached}, but no run with longer faults had a trial: {obstacle}")
+            }
             _ if self.has_enough_trials() => format!(
                 "{reached}, but only {} of {} runs with longer faults; {}",
                 stretched.passed,
@@ -286,6 +293,20 @@ mod tests {
             tally.miss(false, "it hung".into());
         }
         assert!(tally.verdict() == Verdict::NotReached && tally.reason().ends_with("it hung"));
+    }
+
+    #[test]
+    fn longer_faults_without_the_trigger_prove_no_fix() {
+        let trigger = ["cut acted".to_owned()];
+        let trial = [Round::from(trigger.clone())];
+        let mut tally = Tally::new(&Find { failed: Some((5, 5)), ..Find::default() }, 3, None);
+        for _ in 0..5 {
+            tally.pass(false, &trigger, &trial);
+            tally.pass(true, &trigger, &[Round::new()]);
+        }
+        assert!(tally.verdict() == Verdict::NotReached && tally.reason().ends_with("did not act"));
+        tally.pass(true, &trigger, &trial);
+        assert_eq!(tally.verdict(), Verdict::Fixed);
     }
 
     #[test]
