@@ -158,6 +158,15 @@ pub(super) fn with_idle(
     }
 }
 
+/// The result of a run that wants the check, if its adapter has no call for it.
+pub(super) fn not_offered(run: &Experiment) -> Option<Checked> {
+    let (adapter, check) = (&run.adapter, CheckName::Replicas);
+    let is_offered = adapter.has(Extra::Digest)
+        || run.scenario.loads.iter().all(|load| is_local(adapter, load.workload));
+    let why = "the adapter has no `digest`, and no local reads for this load";
+    (run.wants(check) && !is_offered).then(|| Checked::not_made(check, why))
+}
+
 /// Sessions that read from the called node, as far as the adapter can.
 pub(super) fn local(adapter: &Adapter, sessions: &Sessions) -> Sessions {
     let [reads, lists] = [Extra::LocalRead, Extra::LocalList].map(|extra| adapter.has(extra));

@@ -233,7 +233,7 @@ impl Recording<'_> {
         let gone = Checked::new(CheckName::Data, ledger::Outcome::Violated, gone);
         checked.extend((found.is_gone == Some(true)).then_some(gone));
         checked.extend(self.histories());
-        checked.extend(found.replicas.clone());
+        checked.extend(found.replicas.clone().or_else(|| crate::replicas::not_offered(run)));
         checked.extend(self.liveness(network));
         checked.extend(network.failovers.checked());
         checked.extend(found.died.iter().filter(|death| death.excuse.is_none()).map(|death| {
@@ -273,8 +273,7 @@ impl Recording<'_> {
                 Checked::new(check, ledger::Outcome::Violated, why).with_sources([Source::Status]),
             );
         }
-        let is_named = run.scenario.checks.contains(&check);
-        is_named.then(|| Checked::not_made(check, "the adapter has no `protocol`"))
+        run.wants(check).then(|| Checked::not_made(check, "the adapter has no `protocol`"))
     }
 
     /// Without `write` and `status`, only messages show that the cluster works. So if some were not

@@ -44,8 +44,14 @@ impl Recording<'_> {
         if has_arrived(kind, file.valid_events(), start) {
             return Ok(());
         }
+        let adapter = &self.run.adapter;
         let advice = match kind {
-            Kind::Snapshot => "; use the variant `small-log`, or keep a follower away for longer",
+            Kind::Snapshot if adapter.variants().any(|name| name == "small-log") => {
+                "; use the variant `small-log`, or keep a follower away for longer"
+            }
+            Kind::Snapshot => {
+                "; the protocol has to have that kind, and the log has to be compacted"
+            }
             _ => "",
         };
         Err(format!("no such message was seen to arrive{advice}"))
