@@ -104,8 +104,8 @@ fn one(args: &ReportArgs, directory: &Path) -> ExitCode {
         && let Some(missing) = lost_since_report(directory)
     {
         return bad_input(&format!(
-            "raftq: {missing} is missing, so a new {REPORT} would show less than the old one\n  \
-             help: copy the whole directory, or name a file with --out\n"
+            "raftq: {missing} is missing or incomplete, so a new {REPORT} would show less than \
+             the old one\n  help: copy the whole directory, or name a file with --out\n"
         ));
     }
     let text = if args.json {
@@ -123,11 +123,22 @@ fn one(args: &ReportArgs, directory: &Path) -> ExitCode {
     ExitCode::from(HOLDS)
 }
 
-/// The name of a history that is missing in a directory which already has a report.
+/// The name of a history that is missing or truncated in a directory which already has a report.
 fn lost_since_report(directory: &Path) -> Option<String> {
     let run = StoredRun::at(directory);
-    let mut names = run.summary().ok()?.histories.into_iter().map(|(name, _)| name);
-    names.find(|name| run.has(REPORT) && !run.has(name))
+    let summary = run.summary().ok().filter(|_| run.has(REPORT))?;
+    let mut all = summary.histories.into_iter().zip(summary.calls);
+    all.find_map(|((name, _), (_, counts))| {
+        let ([ok, failed, unknown], mut lines) = (counts.totals(), 0);
+        let end = run.history(&name).map(|history| {
+            history.parse(|_, _| {
+                lines += 1;
+                Ok(())
+            })
+        });
+        // An operation has a line for its beginning, and one for its result.
+        (end.is_err() || lines < 2 * (ok + failed) + unknown).then_some(name)
+    })
 }
 
 /// Writes the report of a run that has just ended. Returns the text of its result, with the first
