@@ -27,6 +27,9 @@ pub trait Controller {
     fn command(&self) -> Option<Command>;
     /// raftq is attached, and waits for [`Command::Start`].
     fn attached(&self, to: &Attached);
+
+    /// raftq was asked to end before the rules' clock has started.
+    fn cancelled(&self);
     /// The verdict loop has reported something.
     fn report(&self, report: &Report, by: &Attached);
     /// A node of this host has these addresses now; none while it is absent.
@@ -71,6 +74,7 @@ pub(super) fn start_with(
     loop {
         while let Some(signal_request) = signal_requests.next() {
             if signal_request == SignalRequest::End {
+                controller.cancelled();
                 return Ok(None);
             }
         }

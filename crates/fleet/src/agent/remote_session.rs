@@ -56,6 +56,8 @@ struct AgentSession<'a> {
 
 #[derive(Default)]
 struct State {
+    /// Whether it was ended before its start. The host is then lost, and has not failed.
+    is_cancelled: bool,
     /// Where to report whether attaching has succeeded.
     reply: Option<Reply>,
     /// The version of the table in force.
@@ -122,7 +124,8 @@ pub(super) fn run(
         controller: Some(&led),
     };
     raftq_control::run(table, &run).map(drop).inspect_err(|error| {
-        let errors = vec![error.to_string()];
+        let has_failed = !led.state.borrow().is_cancelled;
+        let errors = Vec::from_iter(has_failed.then(|| error.to_string()));
         led.note(HostEvent::Ended(Box::new(EndedThere { errors, ..EndedThere::default() })));
         led.send(None);
     })
@@ -198,6 +201,10 @@ impl Controller for AgentSession<'_> {
             since_1970: clock::since_1970(),
         };
         answer(self.state.borrow_mut().reply.take(), &Ok(there));
+    }
+
+    fn cancelled(&self) {
+        self.state.borrow_mut().is_cancelled = true;
     }
 
     fn report(&self, report: &Report, by: &Attached) {
