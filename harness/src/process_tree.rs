@@ -1,14 +1,13 @@
 //! The processes of one node: the first process and all its descendants.
 //!
 //! A node may be a shell script or fork children of its own, so signals go to all its processes.
-//! They are found in three ways. A signal reaches the whole process group at once, so no process
+//! They are found in four ways. A signal reaches the whole process group at once, so no process
 //! can escape by forking at that time. The session contains processes in other groups. A marker in
 //! the environment is inherited even by a child that starts its own session. The marker names the
 //! owner ([`crate::owner`]), so that [`clean_processes`] finds what remains after raftq is killed
-//! by SIGKILL.
+//! by SIGKILL. A child with neither, as under `su -`, is found by its parent, and then remembered.
 //!
-//! Not found: a program that clears its environment **and** starts a new session. Once its owner
-//! has ended, it is found by its namespace ([`crate::netns::clean_host`]).
+//! If that parent had ended before, only its namespace shows it ([`crate::netns::clean_host`]).
 
 use crate::clock::{Deadline, pause, wait_for};
 use crate::error::Context as _;
@@ -19,6 +18,7 @@ use nix::sys::signal::Signal;
 use raftq_common::pause::Pause;
 use raftq_common::process::{Stat, all, ends_before, open};
 use raftq_core::rules::host_faults::Observed;
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fs;
 use std::os::fd::OwnedFd;
@@ -34,6 +34,8 @@ const STEP: Duration = Duration::from_millis(1);
 pub(crate) struct ProcessTree {
     first: Process,
     mark: String,
+    /// The start time of each process that the last search has found.
+    known: RefCell<BTreeMap<u32, u64>>,
     /// The processes that are paused.
     pauses: BTreeMap<u32, (Pause, OwnedFd)>,
 }
@@ -42,7 +44,12 @@ impl ProcessTree {
     pub(crate) fn spawn(mut launch: Launch) -> Result<Self> {
         let mark = owner::unique("rqnode");
         launch.env.push((MARK.into(), mark.clone()));
-        Ok(Self { first: Process::spawn(launch)?, mark, pauses: BTreeMap::new() })
+        Ok(Self {
+            first: Process::spawn(launch)?,
+            mark,
+            known: RefCell::default(),
+            pauses: BTreeMap::new(),
+        })
     }
 
     /// Becomes readable when the first process ends.
@@ -52,7 +59,7 @@ impl ProcessTree {
 
     /// Sends SIGKILL to all, and returns when all have ended and their sockets are closed.
     pub(crate) fn kill(&mut self) -> Result<ExitStatus> {
-        self.first.signal_group(Signal::SIGKILL)?;
+        self.signal(Signal::SIGKILL)?;
         // Find the others before the first process is reaped: until then its pid still identifies
         // the session.
         self.first.ends_within(END_MAX);
@@ -102,12 +109,17 @@ impl ProcessTree {
         Ok(self.pauses.len() == known && running.iter().all(waits_for_child))
     }
 
+    /// Whether their pause has lasted so far.
+    pub(crate) fn check_pause(&self) -> Observed {
+        let interruption =
+            self.pauses.values().find_map(|(pause, pidfd)| pause.interruption(pidfd));
+        interruption.map_or(Observed::DONE, Observed::Missed)
+    }
+
     /// Resumes all processes by SIGCONT. Returns whether their pause has lasted.
     pub(crate) fn resume(&mut self) -> Result<Observed> {
-        let pauses = std::mem::take(&mut self.pauses);
-        let interruption = pauses.values().find_map(|(pause, pidfd)| pause.interruption(pidfd));
-        self.signal(Signal::SIGCONT)?;
-        Ok(interruption.map_or(Observed::DONE, Observed::Missed))
+        let (observed, _pauses) = (self.check_pause(), std::mem::take(&mut self.pauses));
+        self.signal(Signal::SIGCONT).map(|()| observed)
     }
 
     /// The exit status of the first process, if it has ended. In that case the other processes are
@@ -137,8 +149,13 @@ impl ProcessTree {
     }
 
     pub(crate) fn signal(&self, signal: Signal) -> Result<()> {
+        if signal == Signal::SIGKILL {
+            // They stand at once, and stay the parents of their children during the search.
+            self.first.signal_group(Signal::SIGSTOP)?;
+        }
+        let others = self.others();
         self.first.signal_group(signal)?;
-        for (_, other) in self.others() {
+        for (_, other) in others {
             // Errors are ignored: processes in the group already have the signal, and others may
             // have ended.
             let _ = send(&other, signal);
@@ -150,11 +167,21 @@ impl ProcessTree {
     fn others(&self) -> Vec<(u32, OwnedFd)> {
         let session = self.first.session().map(nix::unistd::Pid::as_raw);
         let first = self.first.pid();
-        find(|pid| {
-            let in_session = |stat: Stat| i32::try_from(stat.session).ok() == session;
-            let ours = || mark_of(pid).is_some_and(|mark| mark == self.mark);
-            pid != first && (Stat::of(pid).is_some_and(in_session) || ours())
-        })
+        let mut known = self.known.borrow_mut();
+        let mut rest: Vec<_> = all().filter_map(|pid| Some((pid, Stat::of(pid)?))).collect();
+        let is_member = |(pid, stat): &mut (u32, Stat)| {
+            i32::try_from(stat.session).ok() == session
+                || known.get(pid) == Some(&stat.start_time)
+                || mark_of(*pid).is_some_and(|mark| mark == self.mark)
+        };
+        let mut found: Vec<_> = rest.extract_if(.., is_member).collect();
+        known.clear();
+        while let Some((pid, stat)) = found.pop() {
+            known.insert(pid, stat.start_time);
+            found.extend(rest.extract_if(.., |(_, child)| child.parent == pid));
+        }
+        let is_same = |pid| Stat::of(pid).map(|stat| stat.start_time) == known.get(&pid).copied();
+        find(known.keys().copied().filter(|pid| *pid != first), is_same)
     }
 
     fn end_others(&self) -> Result<()> {
@@ -192,7 +219,7 @@ pub fn clean_processes() -> Result<Vec<String>> {
     let numbers = |pid: &str| identity(&PathBuf::from(format!("/proc/{pid}/ns/pid")));
     let own = numbers("self");
     let orphans = || {
-        find(|pid| {
+        find(all(), |pid| {
             let owner = mark_of(pid).and_then(|mark| Owner::of(&mark));
             owner.is_some_and(|owner| !owner.lives()) && numbers(&pid.to_string()) == own
         })
@@ -207,7 +234,7 @@ pub fn clean_processes() -> Result<Vec<String>> {
 
 /// Finds the living processes for which `belongs` returns true, except this one. Each is returned
 /// with a pidfd, so that its pid cannot be reused for another process unnoticed.
-fn find(belongs: impl Fn(u32) -> bool) -> Vec<(u32, OwnedFd)> {
+fn find(among: impl Iterator<Item = u32>, belongs: impl Fn(u32) -> bool) -> Vec<(u32, OwnedFd)> {
     let own = std::process::id();
     let belongs = |pid| Stat::of(pid).is_some_and(Stat::lives) && belongs(pid);
     let held = |pid: u32| {
@@ -216,7 +243,7 @@ fn find(belongs: impl Fn(u32) -> bool) -> Vec<(u32, OwnedFd)> {
         let pidfd = belongs(pid).then(|| open(pid).ok()).flatten()?;
         belongs(pid).then_some((pid, pidfd))
     };
-    all().filter(|pid| *pid != own).filter_map(held).collect()
+    among.filter(|pid| *pid != own).filter_map(held).collect()
 }
 
 /// Sends SIGKILL to the processes that `find` returns, until it returns none: a process may fork
@@ -258,6 +285,31 @@ fn mark_of(pid: u32) -> Option<String> {
 mod tests {
     use super::*;
 
+    fn spawn(directory: &Path, program: &str, args: &[&str]) -> ProcessTree {
+        let tree = ProcessTree::spawn(Launch {
+            name: "script".into(),
+            program: program.into(),
+            args: args.iter().map(Into::into).collect(),
+            env: Vec::new(),
+            netns: None,
+            stdout: directory.join("out"),
+            stderr: directory.join("err"),
+            ended_by: Signal::SIGKILL,
+        });
+        tree.expect("it starts")
+    }
+
+    #[test]
+    fn a_child_with_its_own_session_and_environment_is_killed() {
+        let directory = owner::Scratch::new("rqunit").expect("a directory");
+        let script = "setsid env -i /bin/sh -c 'echo $$; exec sleep 100' & wait";
+        let mut tree = spawn(directory.path(), "sh", &["-c", script]);
+        let pid = || fs::read_to_string(directory.path().join("out")).ok()?.trim().parse().ok();
+        let child = wait_for("its child", Duration::from_mins(1), STEP, pid).expect("it has one");
+        tree.kill().expect("both end");
+        assert!(!Stat::of(child).is_some_and(Stat::lives));
+    }
+
     #[test]
     #[ignore = "needs python3; make test runs it"]
     fn a_parent_that_waits_for_the_exec_of_its_child_is_paused() {
@@ -266,17 +318,8 @@ mod tests {
         let script = "import os, sys; os.mkfifo(sys.argv[1]); os.posix_spawn('/bin/sh', ['sh'], \
                       {}, file_actions=[(os.POSIX_SPAWN_OPEN, 0, sys.argv[1], os.O_RDONLY, 0)])";
         let file = |name: &str| directory.path().join(name);
-        let tree = ProcessTree::spawn(Launch {
-            name: "script".into(),
-            program: "python3".into(),
-            args: vec!["-c".into(), script.into(), file("pipe").into()],
-            env: Vec::new(),
-            netns: None,
-            stdout: file("out"),
-            stderr: file("err"),
-            ended_by: Signal::SIGKILL,
-        });
-        let mut tree = tree.expect("it starts");
+        let pipe = file("pipe").display().to_string();
+        let mut tree = spawn(directory.path(), "python3", &["-c", script, &pipe]);
         let child = || tree.others().first().map(|it| it.0).filter(|_| file("pipe").exists());
         wait_for("its child", Duration::from_mins(1), STEP, child).expect("it has one");
         tree.pause().expect("both stand");

@@ -225,7 +225,8 @@ fn no_packet_overtakes_one_that_is_still_queued() {
     assert!(arrived > 1_000 && ending.of_rule("slow", "acted") > 0, "{ending}");
     assert_eq!(overtaken, 0, "of {arrived}\n{ending}");
     // The counts of a link leave out what was queued before the rules began, or after they ended.
-    assert_eq!(ending.total("judged"), ending.total("packets"), "{ending}");
+    // Without real-time priority the queue may overflow, but no packet may pass it.
+    assert_eq!(ending.total("judged") + ending.total("lost"), ending.total("packets"), "{ending}");
 }
 
 #[test]

@@ -85,11 +85,23 @@ fn no_commit_is_demanded_after_a_change_of_members_has_failed() {
 #[test]
 fn a_run_whose_expectation_was_left_out_does_not_hold() {
     let steps = "  - { node: n1, do: kill }
-  - { node: n1, do: pause, expect: commit, within: 2s }
+  - { node: n1, do: compact, expect: commit, within: 2s }
   - heal\n";
     let ran = run(&with_steps(steps), &[]);
     assert_eq!(ran.code, Some(2), "{}", ran.said());
     assert!(ran.said().contains("its `expect` was not judged"), "{}", ran.said());
+}
+
+#[test]
+fn a_kill_does_not_hide_that_another_program_has_ended_a_pause() {
+    let steps = "  - { node: n1, do: pause }
+  - { for: 500ms }
+  - { node: n1, do: { command: 'kill -CONT $NODE_PID' }, for: 500ms }
+  - { node: n1, do: kill }
+  - heal\n";
+    let ran = run(&with_steps(steps), &[]);
+    assert_eq!(ran.code, Some(2), "{}", ran.said());
+    assert!(ran.said().contains("`step 1` missed n1"), "{}", ran.said());
 }
 
 #[test]

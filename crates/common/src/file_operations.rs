@@ -1,18 +1,8 @@
-//! How the events of a run name file operations: a node's helper writes these remarks, and a hunt
-//! reads them.
+//! File operations and the points around them, as rules and events name them.
 
 use crate::host_fault::Operation;
 use serde::{Deserialize, Serialize};
 use std::fmt;
-
-/// Begins the list of a `trace`.
-pub const TRACED: &str = "file operations: ";
-/// Begins the list of a `hold`.
-pub const HELD: &str = "it held the last of: ";
-/// Begins the points at which the node of a `hold: each` was ended. A semicolon ends them.
-pub const ENDED: &str = "the node was ended ";
-/// Begins the count of any other fault.
-pub const AFFECTED: &str = "operations affected: ";
 
 /// An operation on files whose names differ only in numbers or random parts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,12 +30,6 @@ impl FilePoint {
         let is_after = side.eq_ignore_ascii_case("after");
         let file = FileOperation::parse(file.trim_start())?;
         (is_after || side.eq_ignore_ascii_case("before")).then_some(Self { file, is_after })
-    }
-
-    /// The points at which a remark says that a node was ended.
-    pub fn ended(remark: &str) -> impl Iterator<Item = Self> {
-        let list = remark.split_once(ENDED).unwrap_or_default().1;
-        list.split(';').next().unwrap_or_default().split(", ").filter_map(Self::parse)
     }
 
     /// `before` or `after`.
@@ -83,12 +67,9 @@ impl FileOperation {
         Self { operation, files }
     }
 
-    /// The operations that a remark lists after `start`.
-    pub fn listed<'t>(remark: &'t str, start: &str) -> impl Iterator<Item = Self> + use<'t> {
-        remark.split_once(start).unwrap_or_default().1.split(", ").filter_map(Self::parse)
-    }
-
-    fn parse(text: &str) -> Option<Self> {
+    /// Reads a text such as `sync wal/*` or `write log (3x)`.
+    #[must_use]
+    pub fn parse(text: &str) -> Option<Self> {
         use Operation::{Create, Remove, Rename, Sync, Truncate, Write};
         let (word, path) = text.split_once(' ')?;
         let counted = path.strip_suffix("x)").and_then(|it| it.rsplit_once(" ("));
@@ -129,11 +110,10 @@ mod tests {
         ] {
             let one = FileOperation::new(Operation::Sync, path);
             assert_eq!(one.files, files);
-            let [before, after] = one.points();
-            let remark = format!("n1: {ENDED}{before}, {after}; {HELD}{one}");
-            assert!(FilePoint::ended(&remark).eq([before, after]));
-            let remark = format!("n1: {TRACED}{one}, {one} (3x)");
-            assert!(FileOperation::listed(&remark, TRACED).eq([one.clone(), one]));
+            for point in one.points() {
+                assert_eq!(FilePoint::parse(&point.to_string()), Some(point));
+            }
+            assert_eq!(FileOperation::parse(&format!("{one} (3x)")), Some(one));
         }
     }
 }

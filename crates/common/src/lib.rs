@@ -11,6 +11,7 @@
 //! check       the names of the checks
 //! ledger      the evidence of a check, and its verdict
 //! file_operations  how events name the operations of a disk
+//! disk_report the operations that a fault of a disk has met
 //! host_fault  faults of power, disks, clocks and resources
 //! number      conversions to narrower integer types
 //! error       errors as readable sentences
@@ -21,6 +22,7 @@
 
 pub mod check;
 pub mod clock;
+pub mod disk_report;
 pub mod error;
 pub mod exit_codes;
 pub mod file_operations;

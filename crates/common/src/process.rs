@@ -112,6 +112,15 @@ pub fn all() -> impl Iterator<Item = u32> {
     entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok())
 }
 
+/// The most ancestors that are followed. Pids that are used again meanwhile could form a cycle.
+const DEPTH_MAX: usize = 1_000;
+
+/// A process, its parent, and so on.
+pub fn lineage(pid: u32) -> impl Iterator<Item = u32> {
+    let parent = |pid: &u32| Some(Stat::of(*pid)?.parent).filter(|parent| *parent != 0);
+    std::iter::successors(Some(pid), parent).take(DEPTH_MAX)
+}
+
 /// Opens a pidfd of the process that has this number now.
 pub fn open(pid: u32) -> io::Result<OwnedFd> {
     let number = i32::try_from(pid).ok().and_then(Pid::from_raw);

@@ -1,5 +1,6 @@
 //! One action of a rule on one node, and its result.
 
+use raftq_common::disk_report::DiskReport;
 use raftq_core::rules::host_faults::{Activation, HostAction, HostFault};
 use raftq_core::rules::table::{Fault, ProcessAction};
 
@@ -14,8 +15,19 @@ pub enum Failure {
     Left(String),
 }
 
-/// A remark on a job that was done, or its failure.
-pub type JobResult = Result<Option<String>, Failure>;
+/// What was observed of a job that was done.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Success {
+    /// For people.
+    pub remark: Option<String>,
+    /// What the fault of a disk has met.
+    pub disk: Option<Box<DiskReport>>,
+    /// With [`Overlap::EndsPause`]: why that pause had not lasted until then.
+    pub lapsed_pause: Option<String>,
+}
+
+/// The result of a job.
+pub type JobResult = Result<Success, Failure>;
 
 /// The result of an action: done, maybe with a remark, or why it was not done.
 pub type Done = Result<Option<String>, String>;
@@ -57,17 +69,19 @@ pub enum Overlap {
     StaysPaused,
     /// It starts a node whose pause is not over, so the new process is paused.
     ThenPause,
+    /// It ends a paused process, which is the last chance to check that pause.
+    EndsPause,
 }
 
 impl Job {
     /// Does the job, by calling `perform` for each action that its node needs.
     pub fn carry_out(&self, mut perform: impl FnMut(&Self) -> JobResult) -> JobResult {
         match self.overlap {
-            Overlap::None => perform(self),
-            Overlap::StaysDown | Overlap::StaysPaused => Ok(None),
+            Overlap::None | Overlap::EndsPause => perform(self),
+            Overlap::StaysDown | Overlap::StaysPaused => Ok(Success::default()),
             Overlap::ThenPause => {
-                let (remark, action) = (perform(self)?, ProcessAction::Pause);
-                perform(&Self { action, host: None, undo: false, ..self.clone() }).map(|_| remark)
+                let (started, action) = (perform(self)?, ProcessAction::Pause);
+                perform(&Self { action, host: None, undo: false, ..self.clone() }).map(|_| started)
             }
         }
     }

@@ -8,7 +8,6 @@ use super::{Controller, Effect, Reach};
 use raftq_common::time::Nanos;
 use raftq_core::rules::host_faults::{self, HostAction};
 use raftq_core::rules::table::{Fault, ProcessAction};
-use raftq_results::disk_report::DiskReport;
 use raftq_results::facts::Fact;
 use raftq_results::gap::{Gap, Missing};
 
@@ -93,12 +92,7 @@ impl Controller {
         // A request that a node refuses has reached it.
         let missed = matches!(result, Err(Failure::Missed(_))) && job.via.is_none();
         let (is_done, what) = (result.is_ok(), described(job, &node, &result));
-        let disk = match (&result, job.action) {
-            (Ok(Some(response)), ProcessAction::Host(HostAction::Disk)) => {
-                DiskReport::decode(response)
-            }
-            _ => None,
-        };
+        let disk = result.as_ref().ok().and_then(|success| success.disk.as_deref().cloned());
         let is_last = self.jobs_of(id).all(|other| other.activation != serial || other.undo);
         let record = &mut self.records[id];
         record.totals.has_acted |= is_done && !job.undo;
@@ -120,7 +114,12 @@ impl Controller {
             }
             Err(Failure::Failed(why)) => self.note_failure(id, job, &why, false),
             Err(Failure::Left(why)) => self.note_failure(id, job, &why, true),
-            Ok(_) => self.note_ended_early(id, job),
+            Ok(success) => {
+                if let Some(why) = success.lapsed_pause {
+                    self.note_lapsed_pause(job.node, &why);
+                }
+                self.note_ended_early(id, job);
+            }
         }
         if !is_done {
             self.release(id, job);
@@ -197,7 +196,7 @@ fn described(job: &Job, node: &str, result: &JobResult) -> String {
     let undone = job.action.undone_by().unwrap_or("undone");
     let is_kept = matches!(job.overlap, Overlap::StaysDown | Overlap::StaysPaused);
     let state = if job.overlap == Overlap::StaysDown { "down" } else { "paused" };
-    match (result, job.undo) {
+    match (result.as_ref().map(|success| &success.remark), job.undo) {
         (Err(Failure::Missed(why)), _) if job.via.is_some() => why.clone(),
         (Err(Failure::Missed(why) | Failure::Failed(why) | Failure::Left(why)), _) => {
             format!("{node}: {why}")

@@ -56,6 +56,8 @@ impl Controller {
         let by_others = outages.find(|outage| self.kept(*outage) & node != 0);
         let own = Outage::of(job.action);
         let starts = (job.undo && own == Some(Outage::Down)) || job.action == ProcessAction::Start;
+        let ends_process = (own == Some(Outage::Down) && !job.undo)
+            || (self.ends(job, Outage::Paused) && job.action != ProcessAction::Resume);
         job.overlap = match by_others.filter(|others| own.is_some_and(|own| own <= *others)) {
             // The disk of a node that is down still has something to lose.
             Some(_) if job.action == ProcessAction::POWER_FAILURE && !job.undo => Overlap::None,
@@ -64,6 +66,7 @@ impl Controller {
             None if starts && self.kept(Outage::Paused) & node != 0 && self.is_running() => {
                 Overlap::ThenPause
             }
+            None if by_others == Some(Outage::Paused) && ends_process => Overlap::EndsPause,
             None => Overlap::None,
         };
         for other in self.records.slots.clone() {
@@ -109,6 +112,18 @@ impl Controller {
             Outage::Down => restarts || job.revives(),
             Outage::Paused => {
                 restarts || is_left_to_supervisor || matches!(job.action, Resume | Remove)
+            }
+        }
+    }
+
+    /// Records that the pauses of a node have not lasted.
+    pub(super) fn note_lapsed_pause(&mut self, node: usize, why: &str) {
+        let flaw = format!("missed {}: {why}", self.node_name(node));
+        for id in self.records.slots.clone() {
+            let is_pause = self.records[id].fault().action == ProcessAction::Pause;
+            let is_hit = |fault: &&mut Activation| is_pause && fault.nodes & 1 << node != 0;
+            for fault in self.records[id].open.iter_mut().filter(is_hit) {
+                fault.flaw.get_or_insert_with(|| flaw.clone());
             }
         }
     }

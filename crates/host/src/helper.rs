@@ -136,7 +136,7 @@ impl NodeHost for Helper {
     fn heal_io(&mut self, rule: &str) -> Result<Observed> {
         Ok(match self.disk()?.faults.end(rule) {
             None => Observed::Missed("no operation of the disk matched".into()),
-            affected => Observed::Done(affected),
+            Some(report) => Observed::Disk(report),
         })
     }
 

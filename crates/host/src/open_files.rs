@@ -4,7 +4,8 @@
 use crate::repeated::Repeated;
 use crate::{SEARCHES_MAX, lock};
 use raftq_common::error::{Context, Result};
-use raftq_kernel::family::{Family, lineage};
+use raftq_common::process::lineage;
+use raftq_kernel::family::Family;
 use raftq_kernel::recovery::undo::{Change, ProcessId, Recorded};
 use rustix::io::Errno;
 use rustix::process::{Pid, Resource, Rlimit, prlimit};

@@ -5,11 +5,8 @@
 //! them: a node may have started raftq, or the supervisor of another node.
 
 use crate::recovery::undo::ProcessId;
-use raftq_common::process::{self, Stat};
+use raftq_common::process::{self, Stat, lineage};
 use std::collections::BTreeSet;
-
-/// The most ancestors that are followed. Pids that are used again meanwhile could form a cycle.
-const DEPTH_MAX: usize = 1_000;
 
 /// Processes that belong together.
 #[derive(Clone, Debug, Default)]
@@ -70,12 +67,6 @@ impl Family {
             next += 1;
         }
     }
-}
-
-/// A process, its parent, and so on.
-pub fn lineage(pid: u32) -> impl Iterator<Item = u32> {
-    let parent = |pid: &u32| Some(Stat::of(*pid)?.parent).filter(|parent| *parent != 0);
-    std::iter::successors(Some(pid), parent).take(DEPTH_MAX)
 }
 
 #[cfg(test)]

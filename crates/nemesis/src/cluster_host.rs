@@ -4,7 +4,7 @@
 use raftq_attach::attached::Attached;
 use raftq_common::Error;
 use raftq_common::time::Nanos;
-use raftq_controller::job::{Failure, Job, JobResult};
+use raftq_controller::job::{Failure, Job, JobResult, Success};
 use raftq_core::packet::NodeId;
 use raftq_core::rules::Table;
 use raftq_core::rules::host_faults::{HostFault, Observed};
@@ -109,7 +109,7 @@ pub(super) fn request(cluster: &Cluster, job: &Job, via: usize) -> JobResult {
     let call = if job.action == ProcessAction::Remove { Admin::Remove } else { Admin::Transfer };
     let response =
         cluster.request(call, job.node, via).map_err(|e| Failure::Failed(e.to_string()))?;
-    response.map(Some).map_err(Failure::Missed)
+    Ok(Success { remark: Some(response.map_err(Failure::Missed)?), ..Success::default() })
 }
 
 /// Has each start of a node announced to the reader of its messages.

@@ -17,7 +17,7 @@ use super::steady::SteadyState;
 use raftq_attach::attached::Attached;
 use raftq_common::Error;
 use raftq_common::time::Nanos;
-use raftq_controller::job::{Failure, Job, JobResult};
+use raftq_controller::job::{Failure, Job, JobResult, Overlap, Success};
 use raftq_core::membership::NodeBits;
 use raftq_core::packet::NodeId;
 use raftq_core::rules::host_faults::{HostAction, Observed};
@@ -276,17 +276,35 @@ impl Host {
     /// Does a job, and returns when it is done.
     pub(super) fn perform(&self, job: &Job) -> JobResult {
         self.announce(job);
+        let ends_pause = job.overlap == Overlap::EndsPause;
+        let lapsed_pause = ends_pause.then(|| self.lapsed_pause(job.node)).flatten();
         let done = match (&self.cluster, job.via) {
             (Some(cluster), Some(via)) => return cluster_host::request(cluster, job, via),
             (Some(cluster), None) => cluster_host::perform(cluster, job).map_err(|e| e.to_string()),
             (None, _) => self.perform_foreign(job),
         };
         match done {
-            Ok(Observed::Done(remark)) => Ok(remark),
             Ok(Observed::Missed(why)) => Err(Failure::Missed(why)),
+            Ok(Observed::Disk(report)) => Ok(Success {
+                remark: Some(report.to_string()),
+                disk: Some(report.into()),
+                lapsed_pause,
+            }),
+            Ok(done) => Ok(Success { remark: done.remark(), disk: None, lapsed_pause }),
             Err(why) if self.leaves_fault(job) => Err(Failure::Left(why)),
             Err(why) => Err(Failure::Failed(why)),
         }
+    }
+
+    /// Why the pause of a node is not known to have lasted until now.
+    fn lapsed_pause(&self, node: usize) -> Option<String> {
+        let checked = if let Some(cluster) = &self.cluster {
+            cluster.check_pause(node).map_err(|e| e.to_string())
+        } else {
+            let (foreign, permission) = self.foreign.as_ref().zip(self.allows.permission())?;
+            foreign.act(permission, node, &NodeAction::CheckPause, false)
+        };
+        checked.map_or_else(Some, Observed::remark)
     }
 
     /// Reports a job after which a correct node may send what it otherwise must not.

@@ -140,6 +140,7 @@ impl Drop for Worker {
 mod tests {
     use super::*;
     use raftq_common::clock::wait_for;
+    use raftq_controller::job::Success;
     use raftq_core::rules::table::ProcessAction::{
         self, Kill, Pause, Replace, Resume, Start, Transfer,
     };
@@ -152,7 +153,8 @@ mod tests {
         let ((begun, seen), (release, released)) = (unbounded(), unbounded());
         let perform = move |job: &Job| {
             begun.send(job.action).expect("the test listens");
-            if job.action == stuck { released.recv().unwrap_or(Ok(None)) } else { Ok(None) }
+            let done = Ok(Success::default());
+            if job.action == stuck { released.recv().unwrap_or(done) } else { done }
         };
         (Worker::start(&Arc::default(), 2, perform).expect("threads"), seen, release)
     }

@@ -1,7 +1,7 @@
 //! The machine-readable part of `events.jsonl`: a line that needs it has a `fact` in addition to
 //! its words. `recorder.rs` writes them, and the report reads them.
 
-use crate::disk_report::DiskReport;
+use raftq_common::disk_report::DiskReport;
 pub use raftq_core::observe::ReportedRole;
 use serde::{Deserialize, Serialize};
 

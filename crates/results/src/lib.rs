@@ -30,7 +30,6 @@ pub mod capture;
 pub mod claims;
 pub mod commands;
 pub mod directory;
-pub mod disk_report;
 pub mod event;
 pub mod facts;
 pub mod failover;

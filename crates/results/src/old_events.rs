@@ -3,10 +3,11 @@
 //! This is the only code that reads the words of an event. They are the words of those releases,
 //! and do not follow today's.
 
-use super::disk_report::DiskReport;
 use super::event::{Happened, Recorded};
 use super::facts::{Effect, FORMAT, Fact, LeaderLinks, UNKNOWN_COUNT};
 use super::run_record::Finding;
+use raftq_common::disk_report::DiskReport;
+use raftq_common::file_operations::{FileOperation, FilePoint};
 use raftq_core::rules::table::ProcessAction;
 use std::collections::HashSet;
 
@@ -29,7 +30,7 @@ impl OldEvents {
             return Some(event);
         }
         if let Some(Fact::Done { undo: true, disk, .. }) = &mut event.fact {
-            *disk = DiskReport::decode(&event.what);
+            *disk = disk_report(&event.what);
         }
         if self.format == Some(1) {
             return Some(event);
@@ -140,6 +141,21 @@ fn leader_links(sides: &str) -> Option<LeaderLinks> {
     }
 }
 
+fn disk_report(what: &str) -> Option<DiskReport> {
+    let after = |start| what.split_once(start).map(|(_, rest)| rest);
+    let operations =
+        |list: &str| list.split(", ").filter_map(FileOperation::parse).collect::<Vec<_>>();
+    if let Some(last) = after("it held the last of: ") {
+        let points = after("the node was ended ").and_then(|rest| rest.split(';').next());
+        let ended = points.unwrap_or_default().split(", ").filter_map(FilePoint::parse).collect();
+        Some(DiskReport::Held { at: operations(last).pop(), last: last.into(), ended })
+    } else if let Some(list) = after("file operations: ") {
+        Some(DiskReport::Traced(operations(list)))
+    } else {
+        after("operations affected: ")?.parse().ok().map(DiskReport::Affected)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -186,7 +202,7 @@ mod tests {
         assert_eq!(report(1, held).expect("a hold").ended()[0].to_string(), "after sync a");
         let traced = report(1, "n1 healed: file operations: write a, sync a").expect("a trace");
         assert_eq!(traced.traced().len(), 2);
-        assert_eq!(report(1, "n1 healed: operations affected: 3"), Some(DiskReport::Affected));
+        assert_eq!(report(1, "n1 healed: operations affected: 3"), Some(DiskReport::Affected(3)));
         assert_eq!(report(FORMAT, held), None);
         assert_eq!(facts(Some(1)), facts(Some(FORMAT)));
     }

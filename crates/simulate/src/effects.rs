@@ -4,6 +4,7 @@
 use super::{Simulation, SimulationOutput, ZERO, announce, shares};
 use raftq_common::Error;
 use raftq_common::time::Nanos;
+use raftq_controller::job::Success;
 use raftq_controller::{Effect, Input, Leader, Observed, phases};
 use raftq_core::engine::Prepared;
 use raftq_core::rules::Table;
@@ -87,7 +88,8 @@ impl Simulation {
                 }
                 Effect::Jobs(jobs) => {
                     for job in jobs {
-                        let done = Input::JobDone { job, result: Ok(None), loss: None };
+                        let done =
+                            Input::JobDone { job, result: Ok(Success::default()), loss: None };
                         effects.extend(self.controller.handle(t, done));
                     }
                 }

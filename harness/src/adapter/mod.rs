@@ -117,7 +117,6 @@ pub(crate) use request_id::REPEATED_ID;
 pub use running::{Harm, Inspector, ListedMember};
 pub use secret::Secrets;
 pub use status::LeaderSource;
-pub(crate) use steps::NOT_DONE;
 pub use unmatched::Unmatched;
 
 /// The location of one node of a cluster.

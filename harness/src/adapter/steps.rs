@@ -15,9 +15,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// Ends what a node waits for, in the reason why it has no status.
-pub(crate) const NOT_DONE: &str = " has not succeeded";
-
 /// How far the steps of a cluster are.
 #[derive(Debug, Default)]
 pub(super) struct Progress(Mutex<State>);
@@ -30,6 +27,8 @@ struct State {
     /// The steps for the whole cluster that are done.
     done: BTreeSet<usize>,
     nodes: BTreeMap<usize, Starts>,
+    /// What has failed at the last attempt, for each node that waits for it.
+    awaited: BTreeMap<usize, String>,
 }
 
 /// How often a node was started, and how often without data.
@@ -55,6 +54,11 @@ impl Adapter {
     /// Forgets the steps of an earlier cluster.
     pub(crate) fn begin_cluster(&self) {
         *self.inner.progress.state() = State::default();
+    }
+
+    /// The step, or `prepare`, that has not succeeded for node `i`.
+    pub(crate) fn awaited_step(&self, i: usize) -> Option<String> {
+        self.inner.progress.state().awaited.get(&i).cloned()
     }
 
     /// Makes the steps of node `i` begin again, since it was started.
@@ -169,15 +173,21 @@ impl StatusWatch {
     /// Makes what is still to be done. The error says what has not succeeded.
     fn catch_up(&mut self, limit: Duration) -> Result<(), String> {
         let adapter = Arc::clone(&self.session.adapter);
+        let (progress, node) = (&adapter.progress, self.node);
+        let failed = |what: &str, why: String| {
+            progress.state().awaited.insert(node, what.into());
+            format!("{what} has not succeeded{why}")
+        };
         for (n, step) in adapter.file.steps.iter().enumerate() {
-            self.step(n, step).map_err(|why| format!("the step `{}`{NOT_DONE}{why}", step.name))?;
+            self.step(n, step).map_err(|why| failed(&format!("the step `{}`", step.name), why))?;
         }
         if let Some(prepare) = adapter.file.prepare.as_ref().filter(|_| !self.is_prepared) {
-            self.attempt(prepare, limit).map_err(|why| format!("`prepare`{NOT_DONE}{why}"))?;
+            self.attempt(prepare, limit).map_err(|why| failed("`prepare`", why))?;
             self.is_prepared = true;
             // The driver is not needed any more, unless `status` uses it too.
             self.session.transports.clear();
         }
+        progress.state().awaited.remove(&node);
         Ok(())
     }
 }

@@ -35,6 +35,8 @@ pub enum NodeAction {
     Stop,
     /// Sends SIGSTOP.
     Pause,
+    /// Reports whether its pause has lasted so far.
+    CheckPause,
     /// Sends SIGCONT.
     Resume,
     /// Removes its data.
@@ -256,6 +258,9 @@ impl Machine for LocalNode {
             NodeAction::Kill => self.kill()?,
             NodeAction::Stop => return self.stop().map(Observed::Done),
             NodeAction::Pause => self.family.iter_mut().try_for_each(ProcessTree::pause)?,
+            NodeAction::CheckPause => {
+                return Ok(self.family.as_ref().map_or(Observed::DONE, ProcessTree::check_pause));
+            }
             NodeAction::Resume => {
                 return self.family.as_mut().map_or(Ok(Observed::DONE), ProcessTree::resume);
             }

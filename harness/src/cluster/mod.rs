@@ -359,6 +359,11 @@ impl Cluster {
         self.node(i).pause()
     }
 
+    /// Whether the pause of a node has lasted so far.
+    pub fn check_pause(&self, i: usize) -> Result<Observed> {
+        self.node(i).check_pause()
+    }
+
     /// Resumes a paused node. Returns whether its pause has lasted.
     pub fn resume(&self, i: usize) -> Result<Observed> {
         self.node(i).resume()

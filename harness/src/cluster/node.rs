@@ -11,6 +11,7 @@ use crate::error::Context;
 use crate::process::end_of;
 use crate::text::on_terminal;
 use crate::{Error, Result};
+use raftq_common::disk_report::DiskReport;
 use raftq_common::host_fault::Script;
 use raftq_core::rules::host_faults::{Activation, HostFault, Observed};
 use std::fs::OpenOptions;
@@ -186,6 +187,10 @@ impl Node {
         self.note("paused")
     }
 
+    pub(super) fn check_pause(&mut self) -> Result<Observed> {
+        self.machine.act(&NodeAction::CheckPause)
+    }
+
     pub(super) fn resume(&mut self) -> Result<Observed> {
         let observed = match self.state() {
             NodeState::Paused => self.machine.act(&NodeAction::Resume)?,
@@ -265,6 +270,10 @@ impl Node {
             .map(|observed| match observed {
                 Observed::Done(remark) => Observed::Done(remark.as_deref().map(hide)),
                 Observed::Missed(why) => Observed::Missed(hide(&why)),
+                Observed::Disk(DiskReport::Held { at, last, ended }) => {
+                    Observed::Disk(DiskReport::Held { at, last: hide(&last), ended })
+                }
+                Observed::Disk(_) | Observed::NotBack => observed,
             })
             .map_err(|e| Error::new(hide(&e.to_string())));
         let remark = done.clone().map_or_else(|e| Some(e.to_string()), Observed::remark);

@@ -3,7 +3,7 @@
 use super::panics::NOTE;
 use super::{Cluster, NodeState};
 use crate::Error;
-use crate::adapter::{LeaderSource, NOT_DONE};
+use crate::adapter::LeaderSource;
 use crate::clock::now;
 use std::time::Duration;
 
@@ -97,9 +97,7 @@ impl Cluster {
     /// only after its steps and `prepare` have succeeded.
     pub(super) fn what_is_missing(&self) -> String {
         let running = (0..self.size()).filter(|i| self.state(*i) == NodeState::Running);
-        let waiting = running.filter_map(|i| {
-            Some((self.roles.view(i).why.split_once(NOT_DONE)?.0.to_owned(), self.name(i)))
-        });
+        let waiting = running.filter_map(|i| Some((self.adapter.awaited_step(i)?, self.name(i))));
         let waiting: Vec<_> = waiting.collect();
         let Some((what, _)) = waiting.first() else { return self.no_common_leader() };
         let names: Vec<_> = waiting.iter().filter(|it| it.0 == *what).map(|it| it.1).collect();

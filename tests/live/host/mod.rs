@@ -135,8 +135,8 @@ fn begin(rule: &str, action: &str, seed: u64) -> Request {
 /// A fault that has missed its node is an error here.
 fn request(helper: &mut Dialogue, request: &Request) -> Response {
     match observe(helper, request)? {
-        Observed::Done(remark) => Ok(remark),
         Observed::Missed(why) => Err(why),
+        other => Ok(other.remark()),
     }
 }
 

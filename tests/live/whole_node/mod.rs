@@ -147,6 +147,24 @@ fn a_node_that_forks_is_ended_as_a_whole_also_during_a_pause() {
 }
 
 #[test]
+fn a_parent_that_stops_with_its_child_goes_on_however_the_pause_ends() {
+    for end in [Some(("r0", "off", 1)), Some(("r1", "on", 0)), None] {
+        let relatives = Relatives::start();
+        fs::write(relatives.directory.path().join("su"), "").expect("a file");
+        let mut raftq = relatives.attach(&["pause", "kill"]);
+        switch(&mut raftq, "r0", "on", 0);
+        let has_stopped = || is_stopped(relatives.pid("supervisor"));
+        until("the parent to stop", has_stopped);
+        if let Some((rule, to, nth)) = end {
+            switch(&mut raftq, rule, to, nth);
+            assert!(!has_stopped(), "{rule}");
+        }
+        raftq.kill();
+        until("the parent to go on", || !has_stopped());
+    }
+}
+
+#[test]
 fn faults_of_its_host_begin_and_end_for_all_descendants() {
     let relatives = Relatives::start();
     let before = relatives.host("node");

@@ -1,6 +1,7 @@
 """node.py DIRECTORY PORT OTHER_PORT: a node on 127.0.0.1 with relatives.
 
-    supervisor       holds the node's socket, as with socket activation
+    supervisor       holds the node's socket, as with socket activation; with a file `su`, it
+                     stops with the node
       sibling
       node           forks `late` at SIGUSR1, and children without end at SIGUSR2
         child
@@ -51,7 +52,13 @@ def fork_many(*_: object) -> None:
         time.sleep(0.005)
 
 
+def stop_with_child(*_: object) -> None:
+    if os.path.exists(f"{directory}/su") and os.waitid(os.P_ALL, 0, os.WSTOPPED | os.WNOHANG):
+        os.kill(os.getpid(), signal.SIGSTOP)
+
+
 if not inherited:
+    signal.signal(signal.SIGCHLD, stop_with_child)
     listener = socket.create_server((HOST, int(port)))
     fd = listener.fileno()
     subprocess.Popen([sys.executable, "-IS", *sys.argv, str(fd)], pass_fds=[fd])

@@ -3,7 +3,7 @@
 
 use crate::history::{History, JobEnd, JobRecord, NEVER, Process};
 use crate::script::{Mode, Ms, NODES, Script};
-use raftq_controller::job::{Failure, Job, JobResult};
+use raftq_controller::job::{Failure, Job, JobResult, Success};
 use raftq_core::rules::table::ProcessAction as Action;
 use raftq_nemesis::host::RoleReport;
 use std::collections::VecDeque;
@@ -123,7 +123,7 @@ impl Nodes {
         while let Some(i) = self.running.iter().position(|it| it.0 <= now) {
             let (_, record, job) = self.running.remove(i);
             let result = job.carry_out(|part| match self.perform(now, part, history) {
-                Ok(()) => Ok(None),
+                Ok(()) => Ok(Success::default()),
                 Err(why) if part.undo => Err(Failure::Left(why.into())),
                 Err(why) => Err(Failure::Failed(why.into())),
             });

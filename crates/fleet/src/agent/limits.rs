@@ -172,7 +172,7 @@ impl Allowed {
     fn action(&self, action: &NodeAction) -> Result<(), Error> {
         self.kind(match action {
             NodeAction::Kill | NodeAction::Stop | NodeAction::Start(_) => Kind::Kill,
-            NodeAction::Pause | NodeAction::Resume => Kind::Pause,
+            NodeAction::Pause | NodeAction::CheckPause | NodeAction::Resume => Kind::Pause,
             NodeAction::Inject(activation) => match activation.fault.action() {
                 HostAction::Clock => Kind::Clock,
                 HostAction::Cpu => Kind::Cpu,

@@ -7,9 +7,10 @@ use crate::{lock, notify};
 use fastrand::Rng;
 use nix::errno::Errno;
 use raftq_common::clock::now;
-use raftq_common::file_operations::{AFFECTED, ENDED, FileOperation, FilePoint, HELD, TRACED};
+use raftq_common::disk_report::DiskReport;
+use raftq_common::file_operations::{FileOperation, FilePoint};
 use raftq_common::host_fault::{Effect, IoFault, Operation};
-use raftq_core::rules::host_faults::{Notice, Remark};
+use raftq_core::rules::host_faults::Notice;
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::io;
@@ -44,8 +45,9 @@ struct Active {
     last: LastOperations,
     /// Those up to the latest one that was held.
     held: String,
+    held_at: Option<FileOperation>,
     sweep: Sweep,
-    traced: Vec<String>,
+    traced: Vec<FileOperation>,
     /// With a rate: when the operations so far are through.
     busy_until: Duration,
 }
@@ -78,6 +80,7 @@ impl Faults {
             passed: 0,
             last: LastOperations::default(),
             held: String::new(),
+            held_at: None,
             sweep: Sweep::default(),
             traced: Vec::new(),
             busy_until: now(),
@@ -86,18 +89,19 @@ impl Faults {
     }
 
     /// Returns what it has affected, if anything.
-    pub(crate) fn end(&self, rule: &str) -> Remark {
+    pub(crate) fn end(&self, rule: &str) -> Option<DiskReport> {
         let ended = lock(&self.state).active.remove(rule);
         self.changed.notify_all();
-        let Active { fault, hits, held, sweep, traced, .. } = ended.filter(|it| it.hits > 0)?;
+        let Active { fault, hits, held, held_at, sweep, traced, .. } =
+            ended.filter(|it| it.hits > 0)?;
         Some(match fault.effect {
-            Effect::HoldEach { .. } => {
-                let ended = sweep.ended().map(|points| format!("{ENDED}{points}; "));
-                format!("{}{HELD}{held}", ended.unwrap_or_default())
+            Effect::Hold { .. } | Effect::HoldEach { .. } => {
+                let is_sweep = matches!(fault.effect, Effect::HoldEach { .. });
+                let ended = if is_sweep { sweep.ended() } else { Vec::new() };
+                DiskReport::Held { at: held_at, last: held, ended }
             }
-            Effect::Hold { .. } => format!("{HELD}{held}"),
-            Effect::Trace => format!("{TRACED}{}", traced.join(", ")),
-            _ => format!("{AFFECTED}{hits}"),
+            Effect::Trace => DiskReport::Traced(traced),
+            _ => DiskReport::Affected(hits),
         })
     }
 
@@ -167,7 +171,7 @@ impl Faults {
                 Effect::Error(times) if active.hits >= times => continue,
                 Effect::Error(_) => fails = true,
                 Effect::Trace => {
-                    let one = file().to_string();
+                    let one = file();
                     let is_new = has_name() && !active.traced.contains(&one);
                     if is_new && active.traced.len() < TRACED_MAX {
                         active.traced.push(one);
@@ -176,13 +180,13 @@ impl Faults {
                 Effect::Hang | Effect::HangAfter(_) => delays.push((rule.clone(), Duration::MAX)),
                 Effect::Hold { is_after, .. } => {
                     holds.push((rule.clone(), FilePoint { file: file(), is_after }));
-                    active.held = active.last.to_string();
+                    (active.held, active.held_at) = (active.last.to_string(), Some(file()));
                 }
                 Effect::HoldEach { ref except } => {
                     active.last.add(operation, or_dot(&path));
                     let Some(point) = active.sweep.choose(&file(), except) else { continue };
                     holds.push((rule.clone(), point));
-                    active.held = active.last.to_string();
+                    (active.held, active.held_at) = (active.last.to_string(), Some(file()));
                 }
                 Effect::Slow { by, jitter, rate } => {
                     let drawn =
@@ -276,7 +280,7 @@ mod tests {
         let failed = ["a.db", "log/a.wal", "b.wal", "b.wal"].map(|path| sync(&faults, path).fails);
         assert_eq!(failed, [false, true, true, false]);
         assert!(!faults.may_sync_fail());
-        assert_eq!(faults.end("it").as_deref(), Some("operations affected: 2"));
+        assert_eq!(faults.end("it"), Some(DiskReport::Affected(2)));
     }
 
     #[test]
@@ -309,7 +313,7 @@ mod tests {
                 if is_killed {
                     faults.set_released(true);
                 } else {
-                    assert_eq!(faults.end("it").as_deref(), Some("operations affected: 1"));
+                    assert_eq!(faults.end("it"), Some(DiskReport::Affected(1)));
                 }
                 let expected = if is_killed { Err(io::ErrorKind::Interrupted) } else { Ok(()) };
                 assert_eq!(waiting.join().expect("it ends"), expected);

@@ -42,8 +42,8 @@ use nix::libc::O_TMPFILE;
 use nix::mount::{MsFlags, mount, umount};
 use nix::sched::{CloneFlags, unshare};
 use raftq_common::clock::wait_for;
+use raftq_common::disk_report::DiskReport;
 use raftq_common::error::{Context, Error, Result};
-use raftq_common::file_operations::AFFECTED;
 use raftq_common::host_fault::{DiskPlan, FileSystem, IoFault};
 use raftq_common::process::{self, Signal};
 use raftq_core::rules::host_faults::Observed;
@@ -217,7 +217,7 @@ impl Disk {
         let observed = match (self.faults.without_space() - before, self.why_no_layer()) {
             (0, Some(why)) => Observed::Missed(format!("its operations cannot be seen: {why}")),
             (0, None) => Observed::Missed("no operation of the disk needed new space".into()),
-            (failed, _) => Observed::Done(Some(format!("{AFFECTED}{failed}"))),
+            (failed, _) => Observed::Disk(DiskReport::Affected(failed)),
         };
         Some(freed.map(|()| observed))
     }

@@ -37,10 +37,9 @@ impl Sweep {
         self.chosen.clear();
     }
 
-    /// The points at which processes were ended, if there are any.
-    pub(super) fn ended(&self) -> Option<String> {
-        let all: Vec<_> = self.ended.iter().map(ToString::to_string).collect();
-        (!all.is_empty()).then(|| all.join(", "))
+    /// The points at which processes were ended.
+    pub(super) fn ended(&self) -> Vec<FilePoint> {
+        self.ended.clone()
     }
 }
 
@@ -56,10 +55,13 @@ mod tests {
         let point = sweep.choose(&file, &except).expect("one side is left");
         assert_eq!(sweep.choose(&file, &except), None);
         sweep.end_process();
-        assert_eq!((sweep.ended(), sweep.choose(&file, &except)), (None, Some(point.clone())));
+        assert_eq!(
+            (sweep.ended(), sweep.choose(&file, &except)),
+            (Vec::new(), Some(point.clone()))
+        );
         sweep.wait_at(point);
         sweep.end_process();
-        assert_eq!(sweep.ended().as_deref(), Some("after sync *.wal"));
+        assert_eq!(sweep.ended(), FilePoint::parse("after sync *.wal").as_slice());
         assert_eq!(sweep.choose(&file, &except), None);
     }
 }

@@ -1,8 +1,8 @@
 //! What the events of a run have to show, so that a pair counts as reached.
 
 use crate::trigger::missed_faults;
+use raftq_common::disk_report::DiskReport;
 use raftq_common::file_operations::{FileOperation, FilePoint};
-use raftq_results::disk_report::DiskReport;
 use raftq_results::facts::Fact;
 use raftq_results::stored_run::TimedFact;
 use serde::{Deserialize, Serialize};
@@ -58,7 +58,7 @@ impl Evidence {
                 }
                 Self::UnderWay(_) => is_done && *run_ns > fault_ns,
                 Self::Traced(_) => matches!(fact.disk(), Some(DiskReport::Traced(_))),
-                Self::Affected(_) => fact.disk() == Some(&DiskReport::Affected),
+                Self::Affected(_) => matches!(fact.disk(), Some(DiskReport::Affected(_))),
                 Self::EndedAt(_, point) => {
                     fact.disk().is_some_and(|disk| disk.ended().contains(point))
                 }
@@ -100,51 +100,46 @@ pub(crate) fn last_file_operations(facts: impl Iterator<Item = TimedFact>) -> Ve
 #[cfg(test)]
 mod tests {
     use super::*;
-    use raftq_common::file_operations::{AFFECTED, ENDED, HELD};
     use raftq_common::host_fault::Operation;
 
-    fn done(what: &str, undo: bool) -> [TimedFact; 1] {
-        let fact = Fact::Done {
-            action: "disk".into(),
-            undo,
-            failed: false,
-            missed: false,
-            disk: DiskReport::decode(what),
-        };
+    fn held_at(last: &str, ended: &str) -> [TimedFact; 1] {
+        let ended = ended.split(", ").filter_map(FilePoint::parse).collect();
+        done(
+            Some(DiskReport::Held { at: FileOperation::parse(last), last: last.into(), ended }),
+            true,
+        )
+    }
+
+    fn done(disk: Option<DiskReport>, undo: bool) -> [TimedFact; 1] {
+        let fact = Fact::Done { action: "disk".into(), undo, failed: false, missed: false, disk };
         [TimedFact { run_ns: 5, rule: "a".into(), what: String::new(), nodes: Vec::new(), fact }]
     }
 
     #[test]
     fn a_hold_at_another_file_has_not_reached_the_point() {
         let held = Evidence::Held("a".into(), FileOperation::new(Operation::Sync, "snap/1"));
-        let is_in = |list| held.is_in(&done(&format!("{HELD}{list}"), true), 0);
-        assert_eq!(
-            ["write x, sync snap/7", "sync snap/7, sync snap/7/meta"].map(is_in),
-            [true, false]
-        );
+        let is_in = |last| held.is_in(&held_at(last, ""), 0);
+        assert_eq!(["sync snap/7", "sync snap/7/meta"].map(is_in), [true, false]);
     }
 
     #[test]
     fn a_find_after_several_crashes_does_not_blame_only_the_last() {
-        let lines = |points| {
-            let remark = format!("{ENDED}{points}; {HELD}sync b");
-            last_file_operations(done(&remark, true).into_iter())
-        };
+        let lines = |points| last_file_operations(held_at("sync b", points).into_iter());
         assert_eq!(lines("after sync b").len(), 1);
         assert!(lines("after sync a, after sync b")[1].contains("at 2 points"));
     }
 
     #[test]
     fn a_fault_after_a_call_has_not_met_it() {
-        let is_in = |fault_ns| Evidence::UnderWay("a".into()).is_in(&done("", false), fault_ns);
+        let is_in = |fault_ns| Evidence::UnderWay("a".into()).is_in(&done(None, false), fault_ns);
         assert_eq!([4, 6].map(is_in), [true, false]);
     }
 
     #[test]
     fn a_disk_fault_that_has_met_no_operation_has_not_acted() {
         for evidence in [Evidence::Acted("a".into()), Evidence::Affected("a".into())] {
-            let is_in = |end: &str| evidence.is_in(&[done("", false), done(end, true)].concat(), 0);
-            assert!(is_in(&format!("{AFFECTED}1")) && !is_in(""), "{evidence:?}");
+            let is_in = |end| evidence.is_in(&[done(None, false), done(end, true)].concat(), 0);
+            assert!(is_in(Some(DiskReport::Affected(1))) && !is_in(None), "{evidence:?}");
         }
     }
 }

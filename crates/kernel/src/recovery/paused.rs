@@ -3,22 +3,30 @@
 //! A signal goes through a pidfd, which never refers to another process with the same number.
 //! Stopped processes are listed in a file next to raftq's record before SIGSTOP is sent, so that
 //! the guardian or `raftq clean` can continue them if raftq cannot.
+//!
+//! A parent such as `su` or `sudo` stops itself when its child stops. So the ancestors that were
+//! running are listed too, and are continued if they have stopped meanwhile.
 
 use super::undo::{self, ProcessId};
 use crate::state_directory::directory;
 use nix::errno::Errno;
-use raftq_common::clock::Deadline;
+use raftq_common::clock::{self, Deadline};
 use raftq_common::pause::Pause;
 use raftq_common::process::{self, Stat};
 use raftq_core::time::Nanos;
+use serde::{Deserialize, Serialize};
 use std::fs;
 use std::io::{self, Write as _};
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 pub use raftq_common::process::Signal;
+
+/// How long after a SIGSTOP a busy ancestor may still react to it.
+const REACTION_MAX: Duration = Duration::from_secs(1);
 
 /// A handle to one process.
 #[derive(Debug)]
@@ -88,6 +96,32 @@ struct Held {
     node: usize,
     process: Pidfd,
     pause: Pause,
+    ancestors: Vec<ProcessId>,
+    reacted_by: Deadline,
+}
+
+impl Held {
+    fn new(node: usize, process: Pidfd) -> Self {
+        let runs =
+            |pid: &u32| *pid != std::process::id() && !Stat::of(*pid).is_some_and(Stat::is_stopped);
+        let ancestors = process::lineage(process.pid()).skip(1).filter(runs);
+        Self {
+            node,
+            pause: Pause::new(process.pid()),
+            ancestors: ancestors.filter_map(ProcessId::of).collect(),
+            reacted_by: Deadline::after(REACTION_MAX),
+            process,
+        }
+    }
+}
+
+/// A process in the file.
+#[derive(Serialize, Deserialize)]
+struct Listed {
+    #[serde(flatten)]
+    who: ProcessId,
+    #[serde(default)]
+    ancestors: Vec<ProcessId>,
 }
 
 impl Paused {
@@ -104,7 +138,7 @@ impl Paused {
             return Err(io::Error::other("raftq detaches from the cluster"));
         }
         let count = processes.len();
-        let hold = |process: Pidfd| Held { node, pause: Pause::new(process.pid()), process };
+        let hold = |process| Held::new(node, process);
         state.held.splice(..0, processes.into_iter().map(hold));
         let stopped = write(&self.path, &state.held).and_then(|()| {
             state.held[..count].iter().try_for_each(|held| held.process.send(Signal::STOP))
@@ -156,15 +190,16 @@ impl Paused {
     /// Continues the processes of the nodes that `of` selects. A process that could not be sent the
     /// signal stays in the list.
     fn go_on(&self, state: &mut State, of: impl Fn(usize) -> bool) -> io::Result<usize> {
-        let before = state.held.len();
         let mut failed = Ok(());
-        state.held.retain(|Held { node, process, .. }| {
-            let sent = if of(*node) { process.send(Signal::CONT) } else { return true };
-            let keep = sent.is_err();
-            failed = std::mem::replace(&mut failed, Ok(())).and(sent);
-            keep
-        });
-        let count = before - state.held.len();
+        let is_continued = |held: &mut Held| {
+            of(held.node) && held.process.send(Signal::CONT).map_err(|e| failed = Err(e)).is_ok()
+        };
+        let continued: Vec<_> = state.held.extract_if(.., is_continued).collect();
+        let count = continued.len();
+        for Held { mut ancestors, reacted_by, .. } in continued {
+            ancestors.retain(|who| state.held.iter().all(|held| held.process.who != *who));
+            failed = failed.and(continue_ancestors(&ancestors, reacted_by));
+        }
         if count > 0 {
             write(&self.path, &state.held)?;
         }
@@ -177,24 +212,40 @@ impl Paused {
     }
 }
 
+/// Continues those that have stopped, the parent first. One that runs may be about to stop.
+fn continue_ancestors(ancestors: &[ProcessId], reacted_by: Deadline) -> io::Result<()> {
+    let is_busy = |stat: Stat| stat.lives() && !stat.is_sleeping() && !stat.is_stopped();
+    for process in ancestors.iter().filter_map(|who| Pidfd::of(*who).ok()) {
+        while !reacted_by.passed() && Stat::of(process.pid()).is_some_and(is_busy) {
+            clock::pause(Duration::from_millis(1));
+        }
+        if Stat::of(process.pid()).is_some_and(Stat::is_stopped) {
+            process.send(Signal::CONT)?;
+        }
+    }
+    Ok(())
+}
+
 /// Continues the processes that the run with this id has stopped, for a raftq that cannot; returns
 /// how many. If a process id was reused, the new process is left alone. Also thaws the nodes whose
 /// helper was killed.
 pub fn resume_all(run_id: &str) -> io::Result<usize> {
     undo::thaw();
     let path = path_of(run_id);
-    let known: Vec<ProcessId> = match fs::read(&path) {
+    let known: Vec<Listed> = match fs::read(&path) {
         Ok(text) => serde_json::from_slice(&text)?,
         Err(e) if e.kind() == io::ErrorKind::NotFound => return remove(&path).map(|()| 0),
         Err(e) => return Err(e),
     };
     let mut count = 0;
-    for who in known {
-        if let Ok(process) = Pidfd::of(who) {
+    for listed in &known {
+        if let Ok(process) = Pidfd::of(listed.who) {
             process.send(Signal::CONT)?;
             count += 1;
         }
     }
+    let reacted_by = Deadline::after(REACTION_MAX);
+    known.iter().try_for_each(|listed| continue_ancestors(&listed.ancestors, reacted_by))?;
     remove(&path)?;
     Ok(count)
 }
@@ -227,7 +278,8 @@ fn write(path: &Path, held: &[Held]) -> io::Result<()> {
     let half = path.with_extension("half");
     let mut options = fs::File::options();
     let mut file = options.write(true).create(true).truncate(true).mode(0o600).open(&half)?;
-    let known: Vec<ProcessId> = held.iter().map(|held| held.process.who).collect();
+    let listed = |held: &Held| Listed { who: held.process.who, ancestors: held.ancestors.clone() };
+    let known: Vec<_> = held.iter().map(listed).collect();
     serde_json::to_writer(&mut file, &known)?;
     file.write_all(b"\n")?;
     fs::rename(&half, path)

@@ -81,7 +81,7 @@ impl Hosts {
         let active = host.active.remove(rule).unwrap_or_default();
         let remark = match host.ask(&Request::End(rule.into()))? {
             Observed::Done(remark) => remark,
-            missed @ Observed::Missed(_) => return Ok(missed),
+            other => return Ok(other),
         };
         let restarts = match active.restarts {
             _ if active.has_lapsed => return Ok(Observed::Missed(ENDED_EARLY.into())),

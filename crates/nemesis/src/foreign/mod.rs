@@ -211,7 +211,7 @@ impl Foreign {
                 lock(&self.paused).remove(&node);
                 resume(&paused, node).map(|_| Observed::Done(remark))
             }
-            NodeAction::Start(_) if can_start => self.start(&site, node).map(|()| Observed::DONE),
+            NodeAction::Start(_) if can_start => self.start(&site, node),
             NodeAction::Start(_) | NodeAction::Wipe | NodeAction::Sync => {
                 Err("raftq did not start it".into())
             }
@@ -220,6 +220,9 @@ impl Foreign {
                     Some(why) => Err(format!("{why}, and --disposable is not given")),
                     None => self.pause(&site, &paused, node).map(Observed::Done),
                 }
+            }
+            NodeAction::CheckPause => {
+                Ok(paused.interruption(node).map_or(Observed::DONE, Observed::Missed))
             }
             NodeAction::Resume => self.resume(&paused, node),
             NodeAction::Inject(fault) => self.inject(&site, node, fault),
@@ -270,16 +273,22 @@ impl Foreign {
     }
 
     /// Starts a container or a service, and applies the faults of its host to its new processes.
-    fn start(&self, site: &Site, node: usize) -> Result<(), String> {
+    fn start(&self, site: &Site, node: usize) -> Acted {
         let (own, is_found) = (&site.nodes[node], || !self.pids(node).is_empty());
-        self.stopped.start(node, || match own.container() {
+        let started = self.stopped.start(node, || match own.container() {
             Some(_) => running(own).is_some_and(|it| it.ports().contains(&own.endpoints[0].port)),
             None => is_found(),
         })?;
+        if started == Observed::NotBack {
+            return Ok(started);
+        }
         // The next fault needs its namespace, which the main thread is about to find.
         let _ = clock::wait_for("", FOLLOWED_WITHIN, STEP, || is_found().then_some(()));
         self.hosts.follow(node);
-        if self.hosts.may_end(node) { self.expect_exit(site, node) } else { Ok(()) }
+        if self.hosts.may_end(node) {
+            self.expect_exit(site, node)?;
+        }
+        Ok(started)
     }
 
     fn inject(&self, site: &Site, node: usize, fault: &Activation) -> Acted {
@@ -312,10 +321,10 @@ impl Foreign {
         };
         let is_due = self.stopped.cause(node) == Some(Cause::Host) && !self.hosts.may_end(node);
         if (is_due || is_returning)
-            && let Err(why) = self.start(site, node)
+            && let unfinished @ (Ok(Observed::NotBack) | Err(_)) = self.start(site, node)
         {
             lock(&self.returning).insert(node, observed);
-            return Err(why);
+            return unfinished;
         }
         Ok(observed)
     }

@@ -27,9 +27,6 @@ const BACK_WITHIN: Duration = Duration::from_secs(60);
 const BACK_OFF_MAX: Duration = Duration::from_secs(300);
 const STEP: Duration = Duration::from_millis(50);
 
-/// The error of an attempt after which another one follows.
-const NOT_BACK: &str = "it does not listen at its peer port again";
-
 /// What a runtime knows a node by.
 #[derive(Clone)]
 pub(super) enum Handle {
@@ -133,7 +130,7 @@ impl Stopped {
     }
 
     /// Starts a node, unless its runtime does that, and waits a moment until it `listens`.
-    pub(super) fn start(&self, i: usize, listens: impl Fn() -> bool) -> Result<(), String> {
+    pub(super) fn start(&self, i: usize, listens: impl Fn() -> bool) -> Acted {
         let down = lock(&self.0).remove(&i);
         if let Some(down) = down
             && let Some(Err(why)) = down.handle.start()
@@ -143,7 +140,8 @@ impl Stopped {
             lock(&self.0).insert(i, down);
             return Err(why);
         }
-        wait_for("", ATTEMPT, STEP, || listens().then_some(())).map_err(|_| NOT_BACK.to_owned())
+        let back = wait_for("", ATTEMPT, STEP, || listens().then_some(Observed::DONE));
+        Ok(back.unwrap_or(Observed::NotBack))
     }
 }
 
@@ -173,7 +171,8 @@ pub(super) fn until_back(
     let (deadline, mut remark, mut is_repeated) = (Deadline::after(within), None, false);
     loop {
         match attempt() {
-            Err(why) if why.contains(NOT_BACK) && !deadline.passed() && !gives_up() => {}
+            Ok(Observed::NotBack) if !deadline.passed() && !gives_up() => {}
+            Ok(late @ Observed::NotBack) => return Err(late.remark().unwrap_or_default()),
             Ok(Observed::Done(own)) => {
                 let waited = within.saturating_sub(deadline.left());
                 let late = is_repeated.then(|| format!("{:.1} s late", waited.as_secs_f64()));

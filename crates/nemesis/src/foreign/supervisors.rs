@@ -3,8 +3,7 @@
 //! It has passed the socket to another program, and only that program has connections to peers. A
 //! node whose child has merely inherited the socket has such connections itself.
 
-use raftq_common::process::{self, Stat};
-use raftq_kernel::family::lineage;
+use raftq_common::process::{self, Stat, lineage};
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;

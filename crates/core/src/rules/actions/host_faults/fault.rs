@@ -2,6 +2,7 @@
 
 use super::NodeHost;
 use crate::time::Nanos;
+use raftq_common::disk_report::DiskReport;
 use raftq_common::{Error, Result};
 use serde::{Deserialize, Serialize};
 
@@ -14,6 +15,10 @@ pub enum Observed {
     /// Why the fault that has now ended had no effect, or did not last. Its rule has to be
     /// optional for that.
     Missed(String),
+    /// The operations that a fault of the disk has met.
+    Disk(DiskReport),
+    /// The node is on its way back. The action has to be repeated until it is.
+    NotBack,
     /// It had its effect.
     #[serde(untagged)]
     Done(Remark),
@@ -28,6 +33,8 @@ impl Observed {
     pub fn remark(self) -> Remark {
         match self {
             Self::Missed(why) => Some(why),
+            Self::Disk(report) => Some(report.to_string()),
+            Self::NotBack => Some("it does not listen at its peer port again".into()),
             Self::Done(remark) => remark,
         }
     }

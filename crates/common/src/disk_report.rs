@@ -1,19 +1,20 @@
 //! What a fault of a disk has met, as the fact of its end has it.
 
-use raftq_common::file_operations::{AFFECTED, FileOperation, FilePoint, HELD, TRACED};
+use crate::file_operations::{FileOperation, FilePoint};
 use serde::{Deserialize, Serialize};
+use std::fmt;
 
 /// The file operations of one node during one fault. A fault that has met none has no report.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum DiskReport {
-    /// Operations have failed, or were delayed.
-    Affected,
+    /// So many operations have failed, or were delayed.
+    Affected(u64),
     /// These occurred, in the order of their first occurrence.
     Traced(Vec<FileOperation>),
     /// The node was held.
     Held {
-        /// The last operation that was held, unless it was a read.
+        /// The last operation that was held, if that is known.
         at: Option<FileOperation>,
         /// The operations up to that one with their real paths, for people.
         last: String,
@@ -23,19 +24,6 @@ pub enum DiskReport {
 }
 
 impl DiskReport {
-    /// Decodes the response of a node's helper, which [`raftq_common::file_operations`] defines.
-    #[must_use]
-    pub fn decode(response: &str) -> Option<Self> {
-        if let Some((_, last)) = response.split_once(HELD) {
-            let at = FileOperation::listed(response, HELD).last();
-            Some(Self::Held { at, last: last.into(), ended: FilePoint::ended(response).collect() })
-        } else if response.contains(TRACED) {
-            Some(Self::Traced(FileOperation::listed(response, TRACED).collect()))
-        } else {
-            response.contains(AFFECTED).then_some(Self::Affected)
-        }
-    }
-
     /// The operations of a trace.
     #[must_use]
     pub fn traced(&self) -> &[FileOperation] {
@@ -47,4 +35,23 @@ impl DiskReport {
     pub fn ended(&self) -> &[FilePoint] {
         if let Self::Held { ended, .. } = self { ended } else { &[] }
     }
+}
+
+impl fmt::Display for DiskReport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Affected(count) => write!(f, "operations affected: {count}"),
+            Self::Traced(all) => write!(f, "file operations: {}", listed(all)),
+            Self::Held { last, ended, .. } => {
+                if !ended.is_empty() {
+                    write!(f, "the node was ended {}; ", listed(ended))?;
+                }
+                write!(f, "it held the last of: {last}")
+            }
+        }
+    }
+}
+
+fn listed(all: &[impl ToString]) -> String {
+    all.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
