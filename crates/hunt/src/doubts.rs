@@ -25,7 +25,7 @@ pub(super) fn all(run: &Path, summary: &Summary) -> Vec<Symptom> {
     if !matches!(summary.verdict, RunVerdict::Holds | RunVerdict::Violated) {
         let facts: Vec<_> = StoredRun::at(run).facts().collect();
         let first_start = summary.timeline.phases.first().map_or(0, |phase| phase.to_ns);
-        let limit = OVERDUE_MIN.0.max(first_start.saturating_mul(2));
+        let limit = overdue_after(first_start);
         let was_interrupted = summary.gaps.iter().any(|gap| gap.missing == Missing::RestOfRun);
         let unhealed = || {
             let path = was_interrupted.then(|| run.with_file_name(SCENARIO))?;
@@ -35,6 +35,16 @@ pub(super) fn all(run: &Path, summary: &Summary) -> Vec<Symptom> {
         all.extend(absent_node(&facts, summary.timeline.length_ns, limit).or_else(unhealed));
     }
     all
+}
+
+/// The doubt about a run without a result, as after an interruption while it waited for its nodes.
+pub(super) fn without_result(facts: &[TimedFact], lasted: Nanos) -> Option<Symptom> {
+    let mut phases = facts.iter().filter(|event| matches!(event.fact, Fact::Phase { .. }));
+    absent_node(facts, lasted.0, overdue_after(phases.nth(1)?.run_ns))
+}
+
+fn overdue_after(first_start_ns: u64) -> u64 {
+    OVERDUE_MIN.0.max(first_start_ns.saturating_mul(2))
 }
 
 /// The nodes that have not responded since their last start, each with the time of that start.
@@ -107,6 +117,17 @@ mod tests {
         assert!(absent_node(&facts[..2], 6, 5).is_none());
         assert!(absent_node(&facts[..2], 7, 5).is_some_and(|doubt| doubt.detail.starts_with("n3")));
         assert!(absent_node(&facts, 20, 5).is_none());
+    }
+
+    #[test]
+    fn a_run_without_a_result_names_its_absent_node_unless_it_never_began() {
+        let phase = |at| of_n3(at, Fact::Phase { phase: String::new() });
+        let start = of_n3(2, Fact::State { state: NodeState::Starting, how: String::new() });
+        let silent = of_n3(1, Fact::Role { role: ReportedRole::Silent, term: None });
+        let facts = [phase(0), phase(1), silent, start];
+        let is_doubt =
+            |from, seconds| without_result(&facts[from..], Nanos::from_secs(seconds)).is_some();
+        assert!(is_doubt(0, 6) && !is_doubt(0, 4) && !is_doubt(1, 6));
     }
 
     #[test]

@@ -32,7 +32,7 @@ pub(super) const DIRECTORIES_MAX: usize = 5;
 const NOTHING_STORED: &str = "nothing_stored";
 
 /// One run with a violation.
-#[derive(Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize)]
 pub(super) struct ViolatingRun {
     /// The name of its directory, and of its scenario without `.yaml`.
     pub(super) name: String,
@@ -133,6 +133,21 @@ impl ViolatingRun {
             is_strict: faults.contains(&Fault::PowerFailure).then(|| plan.has_strict_disk()),
             panics: summary.panics.iter().map(ToString::to_string).collect(),
         })
+    }
+
+    /// A run that has only this doubt, and no result.
+    pub(super) fn without_result(
+        Symptom { name, check, detail, .. }: Symptom,
+        number: u64,
+    ) -> Self {
+        Self {
+            name: format!("{number}-{check}"),
+            checks: check,
+            symptoms: vec![(name, detail.clone())],
+            detail,
+            is_unproven: true,
+            ..Self::default()
+        }
     }
 
     /// Whether its run is worth keeping beside these, since it may show another bug than they do.

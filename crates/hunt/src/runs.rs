@@ -95,6 +95,8 @@ pub(super) struct Ended {
     directory: PathBuf,
     /// The host that has made it, if not this one.
     pub(super) host: Option<String>,
+    /// How long it has run on this host.
+    pub(super) lasted: Duration,
     /// Its result, or why it has none.
     pub(super) result: Result<Summary, Error>,
 }
@@ -209,7 +211,16 @@ impl<T> Runs<T> {
         };
         let (tag, mut run) = self.running.swap_remove(i);
         let result = run.result(&self.directory.with_file_name(REFUSED));
-        Some((tag, Ended { number: run.number, directory: run.directory, host: None, result }))
+        Some((
+            tag,
+            Ended {
+                number: run.number,
+                directory: run.directory,
+                host: None,
+                lasted: since(run.began),
+                result,
+            },
+        ))
     }
 
     /// The episodes that the runs on this host have ended so far.
@@ -227,7 +238,7 @@ impl<T> Runs<T> {
         };
         let result = summary.filter(|summary| code.is_some() || is_alarming(&directory, summary));
         let result = result.ok_or_else(|| Error::new(format!("{host}: {}", shown(why.trim_end()))));
-        Ended { number, directory, host: Some(host), result }
+        Ended { number, directory, host: Some(host), lasted: Duration::ZERO, result }
     }
 
     /// Has the runs on this host judge what they have so far.
@@ -381,7 +392,13 @@ impl<T> Drop for Runs<T> {
 impl Ended {
     #[cfg(test)]
     pub(super) fn without_files(result: Result<Summary, Error>) -> Self {
-        Self { number: 0, directory: "/dev/null/no-run".into(), host: None, result }
+        Self {
+            number: 0,
+            directory: "/dev/null/no-run".into(),
+            host: None,
+            lasted: Duration::ZERO,
+            result,
+        }
     }
 
     /// The directory of the run.
@@ -391,6 +408,9 @@ impl Ended {
 
     /// As [`Self::keep`], with the name of its find in its summary and its report.
     pub(super) fn keep_find(&self, to: &Path, name: &str) -> Result<(), Error> {
+        if self.result.is_err() {
+            return self.keep(to);
+        }
         let mut summary = StoredRun::at(&self.run()).summary().map_err(Error::new)?;
         summary.notes.insert(0, format!("this run shows the find: {name}"));
         summary.find = Some(name.into());

@@ -82,7 +82,15 @@ impl Hunt {
 pub(crate) fn count(state: &mut State, plan: &Plan, ended: &Ended) -> Counted {
     state.planned.retain(|planned| planned != plan);
     let counted = match &ended.result {
-        Err(error) => Counted::new("failed", Some(error.to_string())),
+        Err(error) => {
+            let facts: Vec<_> = StoredRun::at(&ended.run()).facts().collect();
+            if let Some(doubt) = doubts::without_result(&facts, ended.lasted.into()) {
+                let found = ViolatingRun::without_result(doubt, state.count() + 1);
+                add(state, ViolatingRun { seconds: state.seconds, ..found }, false)
+            } else {
+                Counted::new("failed", Some(error.to_string()))
+            }
+        }
         Ok(summary) => {
             let shown = situations::of(&ended.run(), &plan.scenario, &summary.timeline);
             let lasted = summary.faults_ns.1.saturating_sub(summary.faults_ns.0);
