@@ -93,18 +93,6 @@ fn a_run_whose_expectation_was_left_out_does_not_hold() {
 }
 
 #[test]
-fn a_kill_does_not_hide_that_another_program_has_ended_a_pause() {
-    let steps = "  - { node: n1, do: pause }
-  - { for: 500ms }
-  - { node: n1, do: { command: 'kill -CONT $NODE_PID' }, for: 500ms }
-  - { node: n1, do: kill }
-  - heal\n";
-    let ran = run(&with_steps(steps), &[]);
-    assert_eq!(ran.code, Some(2), "{}", ran.said());
-    assert!(ran.said().contains("`step 1` missed n1"), "{}", ran.said());
-}
-
-#[test]
 fn a_violation_ends_the_steps_at_the_next_heal() {
     let steps = "  - { let: { old: leader }, between: [old, rest], do: cut, until: commit }
   - { between: [old, leader], do: cut, for: 700ms }

@@ -201,3 +201,14 @@ fn pauses_under_a_wrong_clock_count_unless_another_program_continues_a_child() {
     let ended = raftq.interrupt();
     assert!(ended.code == 2 && ended.stderr.contains("`r1` missed n1: the pause ended"), "{ended}");
 }
+
+#[test]
+fn a_kill_does_not_hide_that_another_program_has_ended_a_pause() {
+    let relatives = Relatives::start();
+    let mut raftq = relatives.attach(&["pause", "kill"]);
+    switch(&mut raftq, "r0", "on", 0);
+    relatives.signal("child", Signal::CONT);
+    switch(&mut raftq, "r1", "on", 0);
+    let ended = raftq.interrupt();
+    assert!(ended.code == 2 && ended.stderr.contains("`r0` missed n1: the pause ended"), "{ended}");
+}
