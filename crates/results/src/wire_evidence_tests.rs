@@ -190,6 +190,33 @@ fn generated_evidence_of_a_correct_cluster_never_alarms_and_nearly_always_holds(
     }
 }
 
+/// raftq misses the beginning of a connection to a container that has just started.
+#[test]
+fn generated_evidence_of_a_log_that_its_leader_truncates_is_no_suspect() {
+    let shows_end = |seed: &u64| {
+        let Guarantees { index_is_last, responds_in_order, .. } =
+            World::generated(*seed, None).1.guarantees;
+        index_is_last && responds_in_order
+    };
+    let mut runs = 0;
+    for seed in seeds(2_000).filter(shows_end) {
+        let (run, _) = Run::generate(seed, None);
+        let mut observer = Observer::new().with_quirks(run.quirks);
+        for mut event in run.events {
+            if let Event::Seen(seen) = &mut event {
+                seen.opened = None;
+            }
+            observer.see(&event);
+        }
+        for warning in observer.finish().warnings {
+            let is_of_one_process = warning.evidence.windows(2).all(|it| it[0].flow == it[1].flow);
+            assert!(!is_of_one_process, "seed {seed}: {warning:?}");
+        }
+        runs += 1;
+    }
+    assert!(runs > 50, "{runs}");
+}
+
 #[test]
 fn generated_evidence_of_an_illegal_act_is_never_a_pass() {
     let mut acts = 0;

@@ -105,6 +105,8 @@ impl World {
             quorums: (!world.changes_members && dice.percent(30)).then_some(quorums),
             ..Quirks::NONE
         };
+        let has_earlier_end = guarantees.index_is_last && dice.percent(50);
+        world.looks.extend(has_earlier_end.then_some(Look::EarlierEnd));
         world.quirks = Some(quirks);
         (world, quirks)
     }
@@ -162,19 +164,22 @@ impl World {
         }
     }
 
-    /// How the response of a node to a leader looks. `before` is its term before the request.
+    /// How the response of a node to a leader looks. Before the request, it had the term `before`
+    /// and a log up to `last_before`.
     pub(super) fn shown_response(
         &mut self,
         node: usize,
         request: &Message,
         response: Message,
         before: u64,
+        last_before: u64,
     ) -> Option<Message> {
         let (guarantees, last) = (self.quirks?.guarantees, self.nodes[node].last());
         let mut shown = response;
         shown.index = match response.granted == Some(true) {
             true if self.looks(Look::AnyIndex) => self.dice.percent(50).then_some(last.index + 1),
             true if guarantees.index_is_match => response.index,
+            true if self.looks(Look::EarlierEnd) => Some(last_before),
             false if self.looks(Look::RefusalHint) => Some(last.index / 2),
             false if guarantees.refusal_names_previous => request.previous.map(|at| at.index),
             _ => Some(last.index),

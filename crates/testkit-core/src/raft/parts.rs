@@ -96,6 +96,8 @@ pub enum Look {
     UncomparedEmpty,
     /// Some responses to appends look like those to heartbeats.
     AlikeResponses,
+    /// An acknowledgement has the end that its sender's log had before the append.
+    EarlierEnd,
 }
 
 /// What the cluster really did, to judge alarms by.

@@ -203,7 +203,7 @@ impl World {
             .last()
             .map(|entry| entry.at)
             .filter(|at| is_accepted && at.term == before && answer.index == Some(at.index));
-        let shown = self.shown_response(to, message, answer, before).unwrap_or(shown);
+        let shown = self.shown_response(to, message, answer, before, last_before).unwrap_or(shown);
         self.put(
             to,
             from,

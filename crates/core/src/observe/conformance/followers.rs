@@ -63,13 +63,19 @@ pub(super) fn response(cluster: &mut Cluster, sent: &Sent, judge: &mut Judge<'_,
             acknowledge(cluster, sent, Position { index, term }, judge);
             judge.accusations.unsure -= 1;
         }
+        let end = message.index.filter(|_| is_last);
+        // Until this leader has moved the end of the log, that may be an entry of an earlier one.
+        let mut may_end_with_old = false;
         if let Some(progress) = cluster.progress(term, sent.from) {
             progress.shown = progress.shown.max(least.or(matched).unwrap_or(0));
+            if let Some(end) = end.filter(|_| message.kind == Kind::AppendResponse) {
+                may_end_with_old = *progress.first_end.get_or_insert(end) == end;
+            }
         }
         let is_of_heartbeat = most.is_none()
             && (has_no_entries || (requests.len() == 1 && !has_content(&requests[0])));
         if !is_of_heartbeat && (least.is_none() || most > least || sent.term != Some(term)) {
-            let likely = most.min(message.index.filter(|_| is_last).or(most));
+            let likely = most.min(end.or(most)).filter(|_| !may_end_with_old);
             may_acknowledge(cluster, sent, term, likely, delivered);
             judge.accusations.unsure += i64::from(least.is_none());
             judge.require(Invariant::KeepsEntries);

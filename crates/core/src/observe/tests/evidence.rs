@@ -3,7 +3,7 @@
 use super::super::{Invariant, InvariantState, Observer, file};
 use super::{STRICT, described_quirks, events, watch_with};
 use crate::wire::{Guarantees, Quirks, described, protocols};
-use raftq_common::ledger::Ledger;
+use raftq_common::ledger::{CheckVerdict, Ledger};
 
 const ELECTED: &str = "members; n1>n2 vote 2 last 1/1; n1>n3 vote 2 last 1/1; n2>n1 granted 2; \
                        n1>n2 append 2 at 1/1 + 2/2a; n2>n1 took 2";
@@ -104,6 +104,22 @@ fn responses_that_name_no_entry_can_show_a_loss_but_prove_nothing() {
     assert_eq!(after("start n2; n2>n3 vote 3 last 9/2").passed, 0);
 }
 
+/// hashicorp/raft responds with the end that its log had before the append.
+#[test]
+fn the_end_of_a_log_is_no_promise_until_the_leader_has_moved_it() {
+    let suspects = |ends: &[u64]| {
+        let mut script = "members; n1>n3 vote 3 last 4/1; n3>n1 granted 3; \
+                          n1>n2 append 3 at 4/1 + 5/3a ~; n1>n2 append 3 at 5/3 + 6/3a 7/3a ~; \
+                          n1>n2 append 3 at 7/3 + 8/3a ~"
+            .replace("; ", "\n");
+        script.extend(ends.iter().map(|end| format!("\nn2>n1 took 3 {end} ~")));
+        let observer = watch_with(&(script + "\nread"), protocols::hashicorp::PROTOCOL.quirks);
+        observer.finish().counts[Invariant::KeepsEntries as usize].suspect
+    };
+    assert_eq!(suspects(&[7, 5, 7]), 0, "n2 had led term 2, and the first append truncated that");
+    assert_eq!(suspects(&[4, 7, 5]), 1);
+}
+
 #[test]
 fn a_posted_refusal_of_a_later_append_is_a_suspect() {
     let (took, declined) = ("n2>n1 took 2 2 posted", "n2>n1 declined 2 2 posted");
@@ -120,6 +136,18 @@ fn an_acceptance_after_a_later_term_is_no_pass() {
     };
     assert_eq!(accepted("n2>n1 took 2 2"), Ledger { unknown: 1, ..accepted("") });
     assert_eq!(accepted("n2>n1 took 2 3"), Ledger { suspect: 1, ..accepted("") });
+}
+
+/// In KRaft, an error in response to a fetch is such a message.
+#[test]
+fn a_message_without_a_term_neither_passes_a_restarted_node_nor_excuses_it() {
+    let terms = |rest: &str| {
+        let script = format!("start n2; n2>n3 other 1{rest}");
+        let counts = observe(&script, protocols::kraft::PROTOCOL.quirks).finish().counts;
+        counts[Invariant::TermsHold as usize].verdict()
+    };
+    let verdicts = ["", "; n2>n1 took 1", "; n2>n1 took 2"].map(terms);
+    assert_eq!(verdicts, [CheckVerdict::NotMade, CheckVerdict::Violated, CheckVerdict::Holds]);
 }
 
 #[test]

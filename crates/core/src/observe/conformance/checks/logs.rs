@@ -235,7 +235,8 @@ fn compare(
             (true, false) if seems_later && doubt.is_none() => Some(UNORDERED),
             (true, false) => return Judgement::Unknown,
         };
-        let is_same = facts.lives.is_same_process(&promise.seen, &facts.sent.seen);
+        let is_same = promise.seen.flow == facts.sent.seen.flow
+            || facts.lives.is_same_process(&promise.seen, &facts.sent.seen);
         let restart = if is_same { "" } else { ", after a restart," };
         let promised = promise_text(facts.names, promise, kept);
         let said = format!("{promised}, and at {AT}{restart} {}", what());
