@@ -47,7 +47,7 @@ impl FindFile {
             if find.variants.is_empty() {
                 find.variants = needs::settings(&written, used);
             }
-            if find.evidence.is_empty() && find.violates == [CheckName::Replicas.word()] {
+            if needs::has_unknown_comparison(&find) {
                 find.evidence = needs::dropped_comparisons(&written, used);
             }
         }

@@ -38,6 +38,11 @@ pub(crate) fn settings(written: &str, used: &str) -> Vec<String> {
     variants_of(written).into_iter().filter(is_setting).map(Into::into).collect()
 }
 
+/// Whether a find of `replicas` does not say which comparison has shown it, like those of 0.4.0.
+pub(crate) fn has_unknown_comparison(find: &Find) -> bool {
+    find.evidence.is_empty() && find.violates == [CheckName::Replicas.word()]
+}
+
 /// The comparisons of replicas that one adapter offers, and its replacement does not. Any of them
 /// may have shown a find that does not name its evidence.
 pub(crate) fn dropped_comparisons(written: &str, used: &str) -> Vec<Source> {

@@ -1,5 +1,6 @@
 //! What the runs of a find have shown, and whether that decides it. Pure.
 
+use crate::needs::has_unknown_comparison;
 use crate::state::whole_line;
 use crate::symptom::Symptom;
 use crate::trigger::{Round, absence_of};
@@ -20,6 +21,9 @@ const IDLE_MAX: u64 = 10;
 
 /// How many stretched runs are made at most for each that is needed.
 const STRETCHED_TRIES: u64 = 2;
+
+const UNKNOWN_COMPARISON: &str = "; the find has no `evidence`, so this assumes that the adapter \
+                                  still has the `local_read`, `digest` or `members` that showed it";
 
 /// The worst comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -67,6 +71,9 @@ pub(crate) struct Tally {
     /// Why no number of passes shows a fix.
     #[serde(skip)]
     unprovable: Option<String>,
+    /// Whether the find may rest on a comparison of replicas that the runs no longer make.
+    #[serde(skip)]
+    has_unknown_comparison: bool,
 }
 
 /// The runs with longer durations. The rate of the bug does not apply to them.
@@ -84,7 +91,13 @@ impl Tally {
     /// A fix also has to pass so many `stretched` runs.
     pub(super) fn new(find: &Find, stretched: u64, unprovable: Option<String>) -> Self {
         let stretched = Stretched { needed: stretched, ..Stretched::default() };
-        Self { needed: find.failed.map(trials_for_fix), stretched, unprovable, ..Self::default() }
+        Self {
+            needed: find.failed.map(trials_for_fix),
+            stretched,
+            unprovable,
+            has_unknown_comparison: has_unknown_comparison(find),
+            ..Self::default()
+        }
     }
 
     pub(super) fn fail(&mut self, is_stretched: bool, evidence: &str) {
@@ -230,7 +243,8 @@ impl Tally {
                 format!("it failed in {failed} of {} runs with a trial", failed + passed)
             }
             (Verdict::Fixed, Some(needed), _) => {
-                format!("{reached}, and {needed} were needed; {}", stretched.text())
+                let limit = if self.has_unknown_comparison { UNKNOWN_COMPARISON } else { "" };
+                format!("{reached}, and {needed} were needed; {}{limit}", stretched.text())
             }
             (.., Some(why)) => format!("{reached}, but {why}"),
             _ if *passed == 0 && *runs > 0 => format!("no trial in {runs} runs: {obstacle}"),
@@ -272,6 +286,7 @@ fn counted(passed: u64, violated: u64) -> Ledger {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use raftq_common::ledger::Source;
 
     /// Runs of three rounds, of which so many have the trigger, until no more are asked for.
     fn after(failed: Option<(u64, u64)>, reached: usize) -> (Verdict, u64) {
@@ -283,6 +298,21 @@ mod tests {
             tally.pass(false, &trigger, &rounds);
         }
         (tally.verdict(), tally.runs)
+    }
+
+    #[test]
+    fn a_fix_of_replicas_says_if_it_is_unknown_which_comparison_showed_the_bug() {
+        let reason = |evidence: &[Source]| {
+            let violates = vec!["replicas".into()];
+            let (failed, evidence) = (Some((5, 5)), evidence.to_vec());
+            let mut tally =
+                Tally::new(&Find { violates, failed, evidence, ..Find::default() }, 0, None);
+            (0..RUNS_MIN).for_each(|_| tally.pass(false, &[], &[Round::new()]));
+            assert_eq!(tally.verdict(), Verdict::Fixed);
+            tally.reason()
+        };
+        assert!(reason(&[]).ends_with(UNKNOWN_COMPARISON));
+        assert!(!reason(&[Source::Members]).ends_with(UNKNOWN_COMPARISON));
     }
 
     #[test]
