@@ -85,17 +85,17 @@ fn check(name: &str) -> Result<bool, Error> {
                      `protocol` to the adapter",
                 );
             }
-            cluster.try_adapter(&mut |(what, result)| match result {
+            cluster.try_adapter(&mut |tried| match tried.result {
                 Some(Ok(())) => {
-                    line("works", &what);
-                    works.extend(what.split(", ").map(str::to_owned));
+                    line("works", &tried.label);
+                    works.extend(tried.enables.into_iter().map(str::to_owned));
                 }
                 Some(Err(why)) => {
-                    line("FAILS", &format!("{what}: {why}"));
-                    failing.push(what);
+                    line("FAILS", &format!("{}: {why}", tried.label));
+                    failing.extend(tried.enables);
                     is_right = false;
                 }
-                None => missing.push(what),
+                None => missing.push(tried.label),
             })
         });
     adapter.erase_secrets(directory)?;
@@ -103,7 +103,7 @@ fn check(name: &str) -> Result<bool, Error> {
         return Ok(false);
     }
     tried?;
-    for path in adapter.not_found().iter().filter(|it| !failing.contains(&it.path)) {
+    for path in adapter.not_found().iter().filter(|it| !failing.contains(&it.path.as_str())) {
         line("FAILS", &path.cause);
         is_right = false;
     }
@@ -168,7 +168,7 @@ fn allowed(adapter: &Adapter, works: &BTreeSet<String>) {
     let mut faults = vec!["all on packets and hosts"];
     faults
         .extend(adapter.protocol().filter(|it| !it.quirks.has_program).map(|_| "all on messages"));
-    faults.extend(works.contains("kill and restart").then_some("kill, pause, restart"));
+    faults.extend(works.contains("kill").then_some("kill, pause, restart"));
     faults.extend(of_admin.into_iter().filter(|it| works.contains(*it)));
     faults.extend(works.contains("add").then_some("remove, replace"));
     line("faults", &list(faults));

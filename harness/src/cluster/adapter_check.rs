@@ -16,8 +16,22 @@ const LIMIT: Duration = Duration::from_secs(5);
 /// How many operations of a workload are made.
 const OPERATIONS: usize = 30;
 
-/// What was tried, and why it does not work; `None` if the adapter does not have it.
-pub type Tried = (String, Option<Result<(), String>>);
+/// A part of an adapter that was tried.
+#[derive(Debug)]
+pub struct Tried {
+    /// Its name in the output.
+    pub label: String,
+    /// The operations and actions that are available if it works.
+    pub enables: Vec<&'static str>,
+    /// Why it does not work; `None` if the adapter does not have it.
+    pub result: Option<Result<(), String>>,
+}
+
+impl Tried {
+    fn of(words: &[&'static str], result: Option<Result<(), String>>) -> Self {
+        Self { label: words.join(", "), enables: words.to_vec(), result }
+    }
+}
 
 impl Cluster {
     /// Tries everything that the adapter offers, and reports each result at once.
@@ -31,14 +45,13 @@ impl Cluster {
                 (0..self.size()).map(|i| format!("{}: {}", self.name(i), self.roles.last_word(i)));
             let why =
                 format!("it is true for several nodes: {}", all.collect::<Vec<_>>().join("; "));
-            report(("status.leads".into(), Some(Err(why))));
+            report(Tried::of(&["status.leads"], Some(Err(why))));
             return Ok(());
         }
         let (status, other) =
             (self.roles.fresh(leader).unwrap_or_default(), (leader + 1) % self.size());
-        for (key, has) in [("term", status.term.is_some()), ("member", status.member.is_some())] {
-            report((format!("status.{key}"), has.then_some(Ok(()))));
-        }
+        report(Tried::of(&["status.term"], status.term.is_some().then_some(Ok(()))));
+        report(Tried::of(&["status.member"], status.member.is_some().then_some(Ok(()))));
         self.clients().inside(|| {
             let session = &mut *self.adapter.session(&self.places, leader)?;
             self.try_operations(session, report);
@@ -48,33 +61,38 @@ impl Cluster {
                 if !extras.is_empty() {
                     let words: Vec<_> = extras.iter().map(|it| it.word()).collect();
                     let has = extras.iter().all(|it| self.adapter.has(*it));
-                    report((words.join(", "), has.then(|| try_workload(workload, session))));
+                    report(Tried::of(&words, has.then(|| try_workload(workload, session))));
                 }
             }
             Ok::<_, Error>(())
         })??;
-        let mut attempt = |what: &str, needs: &[Admin], work: &dyn Fn() -> Result<()>| {
-            let has = needs.iter().all(|it| self.adapter.offers(*it));
-            if !interrupted() {
-                report((what.to_owned(), has.then(|| work().map_err(|e| e.to_string()))));
-            }
-        };
-        attempt("kill and restart", &[], &|| {
+        let mut attempt =
+            |label: &str, enables: &[_], needs: &[Admin], work: &dyn Fn() -> Result<()>| {
+                let has = needs.iter().all(|it| self.adapter.offers(*it));
+                if !interrupted() {
+                    let result = has.then(|| work().map_err(|e| e.to_string()));
+                    report(Tried { label: label.to_owned(), enables: enables.to_vec(), result });
+                }
+            };
+        attempt("kill and restart", &["kill"], &[], &|| {
             self.kill(other)?;
             self.restart(other)?;
             // The status from before the kill is still valid.
             pause(self.roles().valid_for);
             self.wait_for_leader(self.adapter.start_within()).map(drop)
         });
-        attempt("compact", &[Admin::Compact], &|| self.compact(leader));
-        attempt("defragment", &[Admin::Defragment], &|| self.administer(Admin::Defragment, other));
-        attempt("transfer", &[Admin::Transfer], &|| self.transfer(other));
+        attempt("compact", &["compact"], &[Admin::Compact], &|| self.compact(leader));
+        attempt("defragment", &["defragment"], &[Admin::Defragment], &|| {
+            self.administer(Admin::Defragment, other)
+        });
+        attempt("transfer", &["transfer"], &[Admin::Transfer], &|| self.transfer(other));
         let last = (leader + 2) % self.size();
-        attempt("add, remove of a member", &[Admin::Remove, Admin::Add], &|| {
+        attempt("add, remove of a member", &["add"], &[Admin::Remove, Admin::Add], &|| {
             self.replace(last).map(drop)
         });
         attempt(
             "add_learner, promote",
+            &["add_learner", "promote"],
             &[Admin::Remove, Admin::AddLearner, Admin::Promote],
             &|| {
                 self.remove(last)?;
@@ -134,13 +152,13 @@ impl Cluster {
                 let mut attempt = |key| read_twice(session, key, is_stale);
                 result = Some(attempt("set/twice/a").or_else(|_| attempt("set/again/a")));
             }
-            report((word.to_owned(), result));
+            report(Tried::of(&[word], result));
         }
         let digest = || match session.call(&Request::Extra(Extra::Digest, Value::Null), LIMIT) {
             Ok(Response::Value(Some(_))) => Ok(()),
             other => Err(shown(&other)),
         };
-        report(("digest".into(), self.adapter.has(Extra::Digest).then(digest)));
+        report(Tried::of(&["digest"], self.adapter.has(Extra::Digest).then(digest)));
     }
 }
 
