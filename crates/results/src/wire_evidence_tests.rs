@@ -199,7 +199,7 @@ fn generated_evidence_of_a_log_that_its_leader_truncates_is_no_suspect() {
         index_is_last && responds_in_order
     };
     let mut runs = 0;
-    for seed in seeds(2_000).filter(shows_end) {
+    for seed in seeds(4_000).filter(shows_end) {
         let (run, _) = Run::generate(seed, None);
         let mut observer = Observer::new().with_quirks(run.quirks);
         for mut event in run.events {
@@ -214,7 +214,7 @@ fn generated_evidence_of_a_log_that_its_leader_truncates_is_no_suspect() {
         }
         runs += 1;
     }
-    assert!(runs > 50, "{runs}");
+    assert!(runs > 100, "{runs}");
 }
 
 #[test]

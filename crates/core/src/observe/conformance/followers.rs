@@ -63,19 +63,13 @@ pub(super) fn response(cluster: &mut Cluster, sent: &Sent, judge: &mut Judge<'_,
             acknowledge(cluster, sent, Position { index, term }, judge);
             judge.accusations.unsure -= 1;
         }
-        let end = message.index.filter(|_| is_last);
-        // Until this leader has moved the end of the log, that may be an entry of an earlier one.
-        let mut may_end_with_old = false;
         if let Some(progress) = cluster.progress(term, sent.from) {
             progress.shown = progress.shown.max(least.or(matched).unwrap_or(0));
-            if let Some(end) = end.filter(|_| message.kind == Kind::AppendResponse) {
-                may_end_with_old = *progress.first_end.get_or_insert(end) == end;
-            }
         }
+        let likely = if is_last { most.min(moved_end(cluster, sent, term)) } else { most };
         let is_of_heartbeat = most.is_none()
             && (has_no_entries || (requests.len() == 1 && !has_content(&requests[0])));
         if !is_of_heartbeat && (least.is_none() || most > least || sent.term != Some(term)) {
-            let likely = most.min(end.or(most)).filter(|_| !may_end_with_old);
             may_acknowledge(cluster, sent, term, likely, delivered);
             judge.accusations.unsure += i64::from(least.is_none());
             judge.require(Invariant::KeepsEntries);
@@ -93,6 +87,18 @@ pub(super) fn response(cluster: &mut Cluster, sent: &Sent, judge: &mut Judge<'_,
     let most = requests.iter().map(|it| it.end.unwrap_or(u64::MAX)).max();
     let matched = matched.filter(|_| is_trusted);
     Credit::Copy { term, index: [matched, most].into_iter().flatten().fold(delivered, u64::min) }
+}
+
+/// The end of its sender's log that an acknowledgement shows, once the leader of a term has moved
+/// that end. Until then, the log may end with entries of an earlier leader.
+fn moved_end(cluster: &mut Cluster, sent: &Sent, term: u64) -> Option<u64> {
+    let (message, progress) = (&sent.seen.message, cluster.progress(term, sent.from)?);
+    let end = message.index?;
+    // The response to a heartbeat may overtake that to an earlier append.
+    if message.kind == Kind::AppendResponse {
+        progress.first_end.get_or_insert(end);
+    }
+    (progress.first_end? != end).then_some(end)
 }
 
 /// The lowest and the highest index that a response without a match index may acknowledge.
