@@ -16,7 +16,7 @@ use crate::process::{END_MAX, Launch, Process, identity, send};
 use crate::{Error, Result};
 use nix::sys::signal::Signal;
 use raftq_common::pause::Pause;
-use raftq_common::process::{Stat, all, ends_before, open};
+use raftq_common::process::{Stat, all, ends_before, lineage, open};
 use raftq_core::rules::host_faults::Observed;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -77,7 +77,8 @@ impl ProcessTree {
             && self.others().iter().all(|(_, other)| ends_before(other, deadline)))
     }
 
-    /// Stops all processes by SIGSTOP, and returns when they have stopped.
+    /// Stops all processes by SIGSTOP, and returns when they have stopped. A shell with job control
+    /// would take a child that stops for one that has ended, so it stops first and goes on last.
     pub(crate) fn pause(&mut self) -> Result<()> {
         let name = format!("{} to stop", self.first.launch().name);
         self.first.signal_group(Signal::SIGSTOP)?;
@@ -91,9 +92,14 @@ impl ProcessTree {
     /// Returns whether all known processes have stopped, and there are no others.
     fn stop_all(&mut self) -> Result<bool> {
         let mut running = Vec::new();
-        for (pid, (pause, pidfd)) in &mut self.pauses {
-            if !pause.advance(pidfd).context(|| format!("stopping process {pid}"))? {
-                running.push(*pid);
+        for pid in parents_first(self.pauses.keys().copied()) {
+            let Some((pause, pidfd)) = self.pauses.get_mut(&pid) else { continue };
+            let parent = Stat::of(pid).map(|stat| stat.parent).filter(|it| running.contains(it));
+            let could_be_seen = parent.and_then(Stat::of).is_some_and(|it| !it.is_blocked());
+            if could_be_seen
+                || !pause.advance(pidfd).context(|| format!("stopping process {pid}"))?
+            {
+                running.push(pid);
             }
         }
         let known = self.pauses.len();
@@ -118,7 +124,11 @@ impl ProcessTree {
 
     /// Resumes all processes by SIGCONT. Returns whether their pause has lasted.
     pub(crate) fn resume(&mut self) -> Result<Observed> {
-        let (observed, _pauses) = (self.check_pause(), std::mem::take(&mut self.pauses));
+        let (observed, pauses) = (self.check_pause(), std::mem::take(&mut self.pauses));
+        for pid in parents_first(pauses.keys().copied()).iter().rev() {
+            // Errors are ignored: it may have ended.
+            let _ = send(&pauses[pid].1, Signal::SIGCONT);
+        }
         self.signal(Signal::SIGCONT).map(|()| observed)
     }
 
@@ -211,6 +221,12 @@ impl Drop for ProcessTree {
     }
 }
 
+fn parents_first(pids: impl Iterator<Item = u32>) -> Vec<u32> {
+    let mut pids: Vec<u32> = pids.collect();
+    pids.sort_by_cached_key(|pid| lineage(*pid).count());
+    pids
+}
+
 /// Kills the processes of nodes whose owner has ended, in any namespace, and returns a description
 /// of each. Processes of living owners and unrelated processes are not touched.
 pub fn clean_processes() -> Result<Vec<String>> {
@@ -297,6 +313,22 @@ mod tests {
             ended_by: Signal::SIGKILL,
         });
         tree.expect("it starts")
+    }
+
+    #[test]
+    fn a_script_with_job_control_does_not_see_a_pause() {
+        let directory = owner::Scratch::new("rqunit").expect("a directory");
+        let script = "set -m; sh -c 'echo $$; exec sleep 100'; exit $?";
+        let mut tree = spawn(directory.path(), "bash", &["-c", script]);
+        let pid = || fs::read_to_string(directory.path().join("out")).ok()?.trim().parse().ok();
+        let child = wait_for("its child", Duration::from_mins(1), STEP, pid).expect("it has one");
+        for _ in 0..5 {
+            tree.pause().expect("both stand");
+            assert_eq!(tree.resume(), Ok(Observed::DONE));
+        }
+        send(&open(child).expect("it lives"), Signal::SIGKILL).expect("a signal");
+        let status = wait_for("its end", Duration::from_mins(1), STEP, || tree.ended());
+        assert_eq!(status.expect("it ends").code(), Some(128 + Signal::SIGKILL as i32));
     }
 
     #[test]

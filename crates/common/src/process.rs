@@ -25,6 +25,8 @@ pub struct Stat {
     threads: u32,
     /// The pid of its parent.
     pub parent: u32,
+    /// Its process group.
+    pub group: u32,
     /// The session of the process: the pid of the session leader.
     pub session: u32,
     /// The start time in clock ticks since boot. Together with the pid it identifies a process for
@@ -46,11 +48,12 @@ impl Stat {
         // 20, the start time field 22.
         let state = *fields.next()?.as_bytes().first()?;
         let parent = fields.next()?.parse().ok()?;
-        let session = fields.nth(1)?.parse().ok()?;
+        let group = fields.next()?.parse().ok()?;
+        let session = fields.next()?.parse().ok()?;
         let flags = fields.nth(2)?.parse().ok()?;
         let threads = fields.nth(10)?.parse().ok()?;
         let start_time = fields.nth(1)?.parse().ok()?;
-        Some(Self { state, flags, threads, parent, session, start_time })
+        Some(Self { state, flags, threads, parent, group, session, start_time })
     }
 
     /// Whether the process runs. A zombie does not: it only waits to be reaped. But its first
@@ -164,8 +167,15 @@ mod tests {
         };
         let parse = |state, flags, threads| Stat::parse(&text(state, flags, threads));
         let stat = |state, flags| parse(state, flags, 1).expect("all fields");
-        let known =
-            Stat { state: b'S', flags: 64, threads: 1, parent: 1, session: 3, start_time: 1234 };
+        let known = Stat {
+            state: b'S',
+            flags: 64,
+            threads: 1,
+            parent: 1,
+            group: 2,
+            session: 3,
+            start_time: 1234,
+        };
         assert_eq!(stat("S", 64), known);
         assert!(known.lives() && !known.is_ending() && !known.is_stopped());
         assert!(stat("R", 68).lives() && stat("R", 68).is_ending());
