@@ -382,7 +382,10 @@ impl Cluster {
             return Err(Error::new(format!("{name} was removed; it comes back by `add`")));
         }
         let joining = self.joining(i);
-        self.net.check_ports(&self.places[i])?;
+        // A node that runs has its ports itself, and the start says so.
+        if !matches!(self.state(i), NodeState::Running | NodeState::Paused) {
+            self.net.check_ports(&self.places[i])?;
+        }
         self.node(i).start(&joining)
     }
 
