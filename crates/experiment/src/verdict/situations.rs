@@ -11,7 +11,7 @@ use raftq_results::outcome::Outcome;
 use raftq_results::sampler::Reported;
 use raftq_results::stored_run::StoredRun;
 use raftq_scenario::Situation;
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 
 impl Recording<'_> {
     /// A gap for each required situation that was not seen.
@@ -67,22 +67,63 @@ fn has_new_leader(reported: &[Reported], start: Nanos) -> bool {
     })
 }
 
-/// Whether a message of this kind was sent after `start`, and raftq has let it through.
-fn has_arrived(kind: Kind, mut events: impl Iterator<Item = Event>, start: Nanos) -> bool {
-    let mut withheld = HashSet::new();
-    events.any(|event| match event {
-        Event::Seen(seen) if seen.message.kind == kind && seen.at >= start => {
-            withheld.insert((seen.flow, seen.way));
-            !seen.is_withheld
+/// Whether a message of this kind was sent after `start`, raftq has let it through, and the process
+/// that it was for has sent something after that. A node that is down or paused reads nothing.
+fn has_arrived(kind: Kind, events: impl Iterator<Item = Event>, start: Nanos) -> bool {
+    let (mut withheld, mut receivers) = (HashMap::new(), HashSet::new());
+    for event in events {
+        match event {
+            Event::Seen(seen) if seen.from.is_some_and(|it| receivers.contains(&it)) => {
+                return true;
+            }
+            Event::Seen(seen) if seen.message.kind == kind && seen.at >= start => {
+                if seen.is_withheld {
+                    withheld.extend(seen.to.map(|to| ((seen.flow, seen.way), to)));
+                } else {
+                    receivers.extend(seen.to);
+                }
+            }
+            Event::Delivered { flow, way, .. } => receivers.extend(withheld.remove(&(flow, way))),
+            Event::Started { node, .. }
+            | Event::Ended { node, .. }
+            | Event::Wiped { node, .. }
+            | Event::Replaced { node, .. } => {
+                withheld.retain(|_, to| *to != node);
+                receivers.remove(&node);
+            }
+            _ => {}
         }
-        Event::Delivered { flow, way, .. } => withheld.contains(&(flow, way)),
-        _ => false,
-    })
+    }
+    false
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use raftq_core::observe::Seen;
+    use raftq_core::packet::NodeId;
+    use raftq_core::wire::{Message, Way};
+
+    #[test]
+    fn a_message_arrives_only_at_a_process_that_goes_on() {
+        let (at, flow, way, node) = (Nanos(1), 7, Way::There, NodeId(1));
+        let seen = |kind, [from, to]: [u16; 2], is_withheld| {
+            let (from, to, message) = (Some(NodeId(from)), Some(NodeId(to)), Message::new(kind));
+            let (opened, entries) = (None, Vec::new());
+            Event::Seen(Seen { at, flow, way, opened, from, to, message, entries, is_withheld })
+        };
+        let [sent, held] = [false, true].map(|is_held| seen(Kind::Snapshot, [0, 1], is_held));
+        let reply = seen(Kind::AppendResponse, [1, 0], false);
+        let released = Event::Delivered { at, flow, way };
+        let (ended, started) = (Event::Ended { at, node }, Event::Started { at, node });
+        let arrives = |events: &[&Event]| {
+            has_arrived(Kind::Snapshot, events.iter().copied().cloned(), Nanos::ZERO)
+        };
+        assert!(arrives(&[&sent, &reply]) && arrives(&[&held, &released, &reply]));
+        assert!(!arrives(&[&sent]) && !arrives(&[&held, &reply]));
+        assert!(!arrives(&[&held, &ended, &started, &released, &reply]));
+        assert!(!arrives(&[&ended, &sent, &started, &reply]));
+    }
 
     #[test]
     fn a_leader_that_reports_again_was_not_elected() {
