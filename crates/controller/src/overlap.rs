@@ -77,12 +77,28 @@ impl Controller {
                 fault.deferred &= if job.overlap == Overlap::ThenPause { !node } else { !0 };
             }
         }
+        if job.overlap == Overlap::StaysDown {
+            self.note_void_kill(id, job);
+        }
         if self.keeps_out(job) {
             let fault = self.records[id].activation(job.activation);
             *fault.keeps.get_or_insert(0) |= node;
             if own == Some(Outage::Paused) && job.overlap == Overlap::StaysDown {
                 fault.deferred |= node;
             }
+        }
+    }
+
+    /// Records it if a kill has to wait for a `stop`, which lets the process end by itself.
+    fn note_void_kill(&mut self, id: RuleId, job: &Job) {
+        let stops = |other: &Job| {
+            let acts = !other.undo && other.overlap != Overlap::StaysDown;
+            acts && other.action == ProcessAction::Stop && other.node == job.node
+        };
+        let is_kill = matches!(job.action, ProcessAction::Kill | ProcessAction::Crash) && !job.undo;
+        if is_kill && self.jobs.iter().any(stops) {
+            let flaw = format!("missed {}: a `stop` was still ending it", self.node_name(job.node));
+            self.records[id].activation(job.activation).flaw.get_or_insert(flaw);
         }
     }
 
