@@ -15,7 +15,9 @@ use crate::symptom::Symptom;
 use crate::{needs, yaml};
 use fastrand::Rng;
 use raftq_common::clock::Deadline;
+use raftq_common::keyword::Keyword;
 use raftq_common::ledger::CheckVerdict;
+use raftq_harness::clients::Counts;
 use raftq_harness::system::{Operation, Promise};
 use raftq_results::outcome::{HOLDS, VIOLATED};
 use raftq_scenario::Find;
@@ -181,6 +183,21 @@ fn a_weaker_promise_is_no_fix() {
     assert_eq!(needs::judge(&find, &[], &summary).ledger.verdict(), CheckVerdict::Holds);
     summary.promises.insert(Operation::Read, Promise::Stale);
     assert_eq!(needs::judge(&find, &[], &summary).ledger.verdict(), CheckVerdict::Undecided);
+}
+
+#[test]
+fn a_load_without_the_operation_of_the_find_is_no_fix() {
+    let (violates, operation) = (vec!["linearizable".into()], Some("read".into()));
+    let find = Find { violates, operation, ..Find::default() };
+    let verdict = |function: &str, results| {
+        let calls = [(function.to_owned(), results)].into();
+        let mut summary = Run::default().summary();
+        summary.calls = vec![(Keyword::new("register"), Counts { calls, ..Counts::default() })];
+        needs::judge(&find, &[], &summary).ledger.verdict()
+    };
+    assert_eq!(verdict("read", [1, 0, 0]), CheckVerdict::Holds);
+    assert_eq!(verdict("read", [0, 9, 9]), CheckVerdict::Undecided);
+    assert_eq!(verdict("write", [9, 0, 0]), CheckVerdict::Undecided);
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use crate::symptom::{Symptom, evidence_of, is_within};
 use raftq_common::check::CheckName;
 use raftq_common::ledger::{CheckVerdict, Ledger, Outcome, Source};
+use raftq_common::text::shown;
 use raftq_core::wire::{Invariant, Quirks};
 use raftq_harness::adapter::{Adapter, variants_of};
 use raftq_harness::system::{Extra, Operation, Promise};
@@ -12,17 +13,24 @@ use raftq_scenario::{Find, Scenario};
 
 /// A find of this violation, with what has shown it in this run.
 pub(crate) fn of_violation(symptom: &Symptom, summary: &Summary, adapter: &str) -> Find {
-    let is_of_history = evidence_of(summary, &symptom.check).is_some();
+    let of_history = evidence_of(summary, &symptom.check);
+    let blamed = of_history.map(|evidence| evidence.anomaly.clone());
     let mut alarms = summary.network.wire.iter().flat_map(|wire| &wire.alarms);
     let alarm = alarms.find(|alarm| alarm.invariant.word() == symptom.name);
     Find {
         guarantees: alarm.map(|alarm| alarm.rests_on.clone()).unwrap_or_default(),
         violates: vec![symptom.name.clone()],
         evidence: summary.sources_of(&symptom.name),
-        promised: promised(summary).filter(|_| is_of_history).collect(),
+        operation: blamed.filter(|function| has_succeeded(summary, function)),
+        promised: promised(summary).filter(|_| of_history.is_some()).collect(),
         variants: settings(adapter, adapter),
         ..Find::default()
     }
+}
+
+fn has_succeeded(summary: &Summary, function: &str) -> bool {
+    let mut counts = summary.calls.iter().filter_map(|(_, counts)| counts.calls.get(function));
+    counts.any(|[answered, ..]| *answered > 0)
 }
 
 fn promised(summary: &Summary) -> impl Iterator<Item = Operation> {
@@ -117,6 +125,10 @@ pub(super) fn judge(find: &Find, expected: &[String], summary: &Summary) -> Clai
             }
             CheckVerdict::NotMade => unchecked = unchecked.or_else(|| Some(not_made())),
         }
+    }
+    if let Some(function) = find.operation.as_ref().filter(|it| !has_succeeded(summary, it)) {
+        ledger.record(Outcome::Missing);
+        reasons.push(format!("the bug was seen in a `{}`, and none succeeded", shown(function)));
     }
     for operation in &find.promised {
         if !promised(summary).any(|kept| kept == *operation) {

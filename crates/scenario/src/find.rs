@@ -19,6 +19,7 @@ const KEYS: &[&str] = &[
     "failed",
     "evidence",
     "variants",
+    "operation",
     "promised",
     "guarantees",
     "quorums",
@@ -50,6 +51,8 @@ pub struct Find {
     pub evidence: Vec<Source>,
     /// The variants of the adapter that a trial needs.
     pub variants: Vec<String>,
+    /// The function of the operation that has shown it, such as `read`. A trial needs a success.
+    pub operation: Option<String>,
     /// The operations that the adapter has to promise as linearizable.
     pub promised: Vec<Operation>,
     /// The guarantees that the violation rests on. The protocol has to keep them.
@@ -69,6 +72,7 @@ impl Find {
             "trigger": (!self.trigger.is_empty()).then_some(&self.trigger),
             "evidence": (!self.evidence.is_empty()).then_some(&self.evidence),
             "variants": (!self.variants.is_empty()).then_some(&self.variants),
+            "operation": self.operation,
             "promised": (!self.promised.is_empty()).then_some(&self.promised),
             "guarantees": (!self.guarantees.is_empty()).then_some(&self.guarantees),
             "quorums": self.quorums,
@@ -89,6 +93,7 @@ pub(super) fn read(reader: &mut Reader<'_>, node: &Node) -> Option<Find> {
         failed: reader.field(&object, "failed", rate),
         evidence: reader.field(&object, "evidence", sources).unwrap_or_default(),
         variants: reader.field(&object, "variants", texts).unwrap_or_default(),
+        operation: reader.field(&object, "operation", text),
         promised: reader.field(&object, "promised", operations).unwrap_or_default(),
         guarantees: reader.field(&object, "guarantees", guarantees).unwrap_or_default(),
         quorums: reader.field(&object, "quorums", quorums),
@@ -202,6 +207,7 @@ mod tests {
             failed: Some((3, 5)),
             evidence: Source::ALL.into(),
             variants: vec!["small-log".into()],
+            operation: Some("read".into()),
             promised: OPERATIONS.into(),
             guarantees: vec!["index_is_match".into()],
             quorums: Some(Quorums { elect: 3, commit: 1 }),

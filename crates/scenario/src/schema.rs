@@ -129,6 +129,11 @@ fn find() -> Value {
              no binary.",
         ),
         key(
+            "operation",
+            &json!({ "type": "string" }),
+            "The operation that has shown the bug, such as `read`. One has to succeed in a trial.",
+        ),
+        key(
             "promised",
             &some_of(&OPERATIONS.map(Operation::word)),
             "The operations that the adapter has to promise as linearizable in a trial.",
