@@ -216,6 +216,9 @@ impl Observer {
                 self.justify(seen);
                 self.replaced.excuse(&mut self.alarms, alarms, &self.lives);
                 self.doubts.sort_new(&mut self.alarms.list, alarms);
+                if self.quirks.is_described && self.doubts.read_commit(&seen.message) {
+                    self.doubts.sort(&mut self.alarms.list, 0);
+                }
             }
             Event::Replaced { at, node } => self.moment(at, What::Ended(node)),
             Event::Started { at, node } => {

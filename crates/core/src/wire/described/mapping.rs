@@ -252,6 +252,7 @@ impl<'a> Reading<'_, 'a> {
             self.number(mapping.commit.as_ref())?.filter(|it| *it > 0 || kind.is_leaders());
         if let Some(granted) = mapping.granted.as_ref().filter(|_| !self.is_cut) {
             message.granted = Some(granted.how.holds(self.context).ok_or(granted.absent())?);
+            self.note_number_as_flag(kind, granted);
         }
         if let Some(entries) = &mapping.entries {
             let mut cursor = Cursor { before, data: self.data(entries)? };
@@ -274,6 +275,21 @@ impl<'a> Reading<'_, 'a> {
                        swapped, or a node has lost its term";
             let note = Note::mismatch(why, Excerpt::Text(message.kind.word().as_bytes()));
             tracker.note(&note.affecting(message.kind, field.affects));
+        }
+    }
+
+    /// A system that has booleans does not say yes by a number above 1.
+    fn note_number_as_flag(&self, kind: Kind, field: &Field<Condition>) {
+        let (Condition::Set(path), Some(tracker)) = (&field.how, self.context.tracker) else {
+            return;
+        };
+        let mut others = self.context.get(Root::Message).children();
+        if matches!(path.get(self.context), Value::Number(2..))
+            && let Some((key, _)) = others.find(|(_, value)| matches!(value, Value::Bool(_)))
+        {
+            let why = "`granted` reads a number, although the message has the boolean `{}`: \
+                       correct it, or write `{ not: { field: NAME, is: 0 } }`";
+            tracker.note(&Note::mismatch(why, key.excerpt()).affecting(kind, field.affects));
         }
     }
 

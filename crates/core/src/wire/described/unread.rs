@@ -3,6 +3,7 @@
 use super::step::Step;
 use super::value::{Format, Value};
 use crate::wire::fit::{Claim, Excerpt, State, Tracker};
+use std::cmp::Reverse;
 use std::sync::OnceLock;
 
 /// What a path or a value is for.
@@ -67,8 +68,9 @@ impl Probe {
                 _ if !is_missing => value = next,
                 (Value::Cut(..), _) => return None,
                 _ if self.wanted == Wanted::Required => return Some((State::Wrong, Value::Absent)),
-                (Value::Nested(format, bytes), Step::Key(_)) if format.body(bytes).is_some() => {
-                    return Some(self.unread(value, &steps[..depth], Some(depth) < last_key));
+                (Value::Nested(format, bytes), Step::Key(own)) if format.body(bytes).is_some() => {
+                    let is_deep = Some(depth) < last_key;
+                    return Some(self.unread(value, &steps[..depth], &own.text, is_deep));
                 }
                 // A variant of an enum has either fields or none.
                 _ if self.paths().any(|other| other == &steps[..depth]) => return None,
@@ -82,8 +84,15 @@ impl Probe {
         self.neighbours.get().into_iter().flat_map(|it| &it.paths).map(Vec::as_slice)
     }
 
-    /// The most suspicious field in a map, which is at `place`, that no path reads.
-    fn unread<'a>(&self, map: Value<'a>, place: &[Step], is_deep: bool) -> (State, Value<'a>) {
+    /// The most suspicious field in a map, which is at `place`, that no path reads. Of several, the
+    /// one whose key is most like the `missing` one.
+    fn unread<'a>(
+        &self,
+        map: Value<'a>,
+        place: &[Step],
+        missing: &[u8],
+        is_deep: bool,
+    ) -> (State, Value<'a>) {
         let is_protobuf = matches!(map, Value::Nested(Format::Protobuf, _));
         let judge = |(key, value): (Value<'a>, Value<'a>)| {
             let reads = |other: &&[Step]| {
@@ -95,13 +104,15 @@ impl Probe {
             match self.paths().filter(reads).min_by_key(|other| other.len()) {
                 None => (self.suspicion(value, is_protobuf, is_deep), key),
                 Some(other) if matches!(other.get(below), Some(Step::Key(_))) => {
-                    self.unread(value, &other[..below], false)
+                    self.unread(value, &other[..below], missing, false)
                 }
                 Some(_) => (State::Missing, key),
             }
         };
-        let worst =
-            map.children().map(judge).filter(|it| it.0 > State::Missing).max_by_key(|it| it.0);
+        let unread = map.children().map(judge).filter(|(state, _)| *state > State::Missing);
+        let worst = unread.max_by_key(|(state, key)| {
+            (*state, Reverse(key.bytes().map(|key| differences(missing, key))))
+        });
         worst.unwrap_or((State::Missing, Value::Absent))
     }
 
@@ -149,6 +160,14 @@ impl Probe {
         };
         tracker.raise(&self.claim, state, value.excerpt());
     }
+}
+
+/// How many characters of two words are not in the other one.
+fn differences(one: &[u8], other: &[u8]) -> usize {
+    let missing = |from: &[u8], to: &[u8]| {
+        from.iter().filter(|own| !to.iter().any(|it| it.eq_ignore_ascii_case(own))).count()
+    };
+    missing(one, other) + missing(other, one)
 }
 
 /// Whether two words differ only in case, in one character, or in the order of two.

@@ -44,6 +44,33 @@ fn a_misspelt_refusal_accuses_no_node() {
 }
 
 #[test]
+fn of_several_unread_fields_the_most_similar_one_is_named() {
+    let messages = split_vote(json!({ "again": true, "reject": true, "urgent": true }));
+    undecided(&JSON.replace("reject", "rejcet"), &messages, "nothing reads `reject`");
+}
+
+#[test]
+fn a_counter_is_neither_a_vote_nor_a_commit_index() {
+    let vote = |to, seq: u64| {
+        sent(0, to, &json!({ "type": "voted", "term": 1, "seq": seq, "yes": to == 1 }))
+    };
+    let votes = [ask(1, 0, 1, [0, 0]), ask(2, 0, 1, [0, 0]), vote(1, 1), vote(2, 2), vote(3, 0)];
+    let granted = |path| JSON.replace("{ not: reject }", path);
+    assert_eq!(verdict(&granted("yes"), &votes), "holds");
+    undecided(&granted("seq"), &votes, "the boolean `yes`");
+    assert_eq!(verdict(&granted("{ not: { field: seq, is: 0 } }"), &votes), "one_vote");
+
+    let led = |commits: &dyn Fn(i64) -> i64| {
+        let mut all: Vec<_> =
+            (0..30).map(|i| append(1, 1, [i, i.min(1)], commits(i), &[json!("a")])).collect();
+        all.extend([ask(2, 0, 2, [9, 1]), grant(0, 2, 2), append(2, 2, [9, 1], 0, &[json!("b")])]);
+        all
+    };
+    assert_eq!(verdict(JSON, &led(&|i| i)), "leader_completeness");
+    undecided(JSON, &led(&|i| 3 * i + 5), "values of `commit` are beyond");
+}
+
+#[test]
 fn a_field_that_is_always_left_out_is_no_gap() {
     let messages = split_vote(json!({}));
     assert_eq!(verdict(JSON, &messages[..3]), "holds");
