@@ -5,6 +5,7 @@
 
 use super::account::Account;
 use super::alarm::{Alarm, Invariant};
+use super::index_range::IndexRange;
 use crate::wire::fit::{Fit, State};
 use crate::wire::{Invariants, Kind, Message};
 use raftq_common::ledger::Outcome;
@@ -12,12 +13,6 @@ use std::collections::BTreeMap;
 
 /// Limit of the subjects that are kept. A description has fewer.
 const SUBJECTS_MAX: usize = 8_192;
-
-/// A leader may be ahead of the entries that raftq has seen, but not in so many more messages.
-const COMMITS_BEYOND_MIN: i64 = 20;
-
-const COMMITS_BEYOND: &str =
-    "most values of `commit` are beyond the last entry of any log: check its path";
 
 /// The states of a description's paths and values.
 #[derive(Debug, Default)]
@@ -29,10 +24,7 @@ pub struct Doubts {
     pub(super) has_election: bool,
     /// Alarms that a wrong description explains.
     pub(super) withheld: Vec<Alarm>,
-    /// The highest index that a leader has shown to be in its log.
-    log_end: u64,
-    /// By how many the commit indexes beyond that outnumber the others.
-    commits_beyond: i64,
+    indexes: IndexRange,
 }
 
 impl Doubts {
@@ -54,24 +46,11 @@ impl Doubts {
         self.seen[message.kind as usize] |= message.granted != Some(false);
     }
 
-    /// Takes a message of a described protocol. Returns whether the doubt about `commit` changes.
-    pub(super) fn read_commit(&mut self, message: &Message) -> bool {
-        let before = self.doubts_commit();
-        if message.kind.is_leaders() {
-            let end = message.previous.map(|at| at.index.saturating_add(message.entries.into()));
-            self.log_end = self.log_end.max(end.unwrap_or(0));
-            if let Some(commit) = message.commit.filter(|_| self.log_end > 0) {
-                // Some send the number of committed entries of a log that begins at 0.
-                let is_beyond = commit > self.log_end.saturating_add(1);
-                self.commits_beyond += if is_beyond { 1 } else { -1 };
-            }
-        }
-        before != self.doubts_commit()
-    }
-
-    /// Even a wrong leader commits only what it has. So this is another field, such as a counter.
-    const fn doubts_commit(&self) -> bool {
-        self.commits_beyond >= COMMITS_BEYOND_MIN
+    /// Takes a message of a described protocol. Returns whether a doubt begins or ends with it.
+    pub(super) fn read_indexes(&mut self, message: &Message) -> bool {
+        let before = self.indexes.doubt();
+        self.indexes.read(message);
+        before != self.indexes.doubt()
     }
 
     /// Each reason why the description proves too little, with what to do.
@@ -89,15 +68,15 @@ impl Doubts {
             .values()
             .filter(matters)
             .map(|fit| sentence(fit).replace(char::is_control, "?"))
-            .chain(self.doubts_commit().then(|| COMMITS_BEYOND.to_owned()))
+            .chain(self.indexes.doubt().map(str::to_owned))
             .collect()
     }
 
     /// Withholds the alarms from this index on that prove nothing, and puts back those that do.
     pub(super) fn sort(&mut self, list: &mut Vec<Alarm>, from: usize) {
-        let doubts_commit = self.doubts_commit();
+        let doubts_indexes = self.indexes.doubt().is_some();
         let is_explained = |alarm: &Alarm| {
-            (doubts_commit && needs_commit(alarm.invariant))
+            (doubts_indexes && needs_indexes(alarm.invariant))
                 || self.subjects.values().any(|fit| explains(fit, alarm))
         };
         list.extend(self.withheld.extract_if(.., |alarm| !is_explained(alarm)));
@@ -123,7 +102,9 @@ impl Doubts {
         if has_no_content && account.ledger.violated + account.ledger.suspect == 0 {
             *account = Account::not_made("no entry had content");
         }
-        if self.subjects.values().any(hides) || (self.doubts_commit() && needs_commit(invariant)) {
+        if self.subjects.values().any(hides)
+            || (self.indexes.doubt().is_some() && needs_indexes(invariant))
+        {
             account.doubt(Outcome::Missing, "the description does not fit");
         }
         for _ in self.withheld.iter().filter(|alarm| alarm.invariant == invariant) {
@@ -155,7 +136,7 @@ impl Doubts {
 }
 
 /// Commits also show who the voters are, and what a node has to keep.
-fn needs_commit(invariant: Invariant) -> bool {
+fn needs_indexes(invariant: Invariant) -> bool {
     matches!(invariant, Invariant::LeaderCompleteness | Invariant::CommitsOwnTerm)
         || invariant.needs_all_messages()
 }

@@ -71,6 +71,19 @@ fn a_counter_is_neither_a_vote_nor_a_commit_index() {
 }
 
 #[test]
+fn a_counter_is_no_acknowledged_index() {
+    let description = JSON.replace("append_entries } }", "append_entries, ok: append_answer } }")
+        + "append_answer: { granted: true, index: at }";
+    let acknowledged = |index: &dyn Fn(i64) -> i64| {
+        let response = |i| sent(0, 1, &json!({ "type": "ok", "term": 1, "at": index(i) }));
+        let call = |i: i64| [append(1, 1, [i, i.min(1)], i, &[json!("a")]), response(i)];
+        verdict(&description, &(0..30).flat_map(call).collect::<Vec<_>>())
+    };
+    assert_eq!([acknowledged(&|i| i + 1), acknowledged(&|i| i + 2)], ["holds"; 2]);
+    assert!(acknowledged(&|i| 3 * i + 5).contains("indexes of `append_answer` are beyond"));
+}
+
+#[test]
 fn a_field_that_is_always_left_out_is_no_gap() {
     let messages = split_vote(json!({}));
     assert_eq!(verdict(JSON, &messages[..3]), "holds");
