@@ -23,6 +23,7 @@ const fn set(numbers: &[u32]) -> u64 {
     set
 }
 
+const DAC_OVERRIDE: u32 = 1;
 const DAC_READ_SEARCH: u32 = 2;
 const KILL: u32 = 5;
 const NET_ADMIN: u32 = 12;
@@ -60,8 +61,8 @@ fn each_thread_keeps_what_it_needs_and_everything_works_with_it() {
         ("raftq", FIREWALL),
         ("raftq-loop", set(&[NET_ADMIN, SYS_NICE])),
         ("raftq-asker", set(&[DAC_READ_SEARCH, SYS_PTRACE])),
-        ("raftq-faults", set(&[DAC_READ_SEARCH, KILL, SYS_ADMIN, SYS_PTRACE])),
-        ("raftq-slow", set(&[DAC_READ_SEARCH, KILL, SYS_ADMIN, SYS_PTRACE])),
+        ("raftq-faults", set(&[DAC_OVERRIDE, DAC_READ_SEARCH, KILL, SYS_ADMIN, SYS_PTRACE])),
+        ("raftq-slow", set(&[DAC_OVERRIDE, DAC_READ_SEARCH, KILL, SYS_ADMIN, SYS_PTRACE])),
         ("raftq-api", 0),
     ]);
     let pid = raftq.process().pid();

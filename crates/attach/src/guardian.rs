@@ -19,7 +19,7 @@ use raftq_kernel::poll::Poller;
 use raftq_kernel::process::capabilities::{self, limit_thread};
 use raftq_kernel::process::heartbeat::priority::RaisedPriority;
 use raftq_kernel::process::heartbeat::{Heartbeat, Phase};
-use raftq_kernel::recovery::{paused, record};
+use raftq_kernel::recovery::{paused, record, undo};
 use serde::{Deserialize, Serialize};
 use std::io::{self, BufRead, Write};
 use std::os::fd::AsFd;
@@ -150,6 +150,7 @@ fn guard() -> io::Result<()> {
                 if now.saturating_sub(heartbeat.last_beat().max(thawed)) > STUCK
                     && heartbeat.change(Phase::Attached, Phase::TakenAway) =>
             {
+                undo::thaw_for(std::os::unix::process::parent_id());
                 take_away(&charge, "raftq does not respond");
                 look_again = clock::now_ns() + STUCK;
             }

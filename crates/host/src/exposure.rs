@@ -25,6 +25,7 @@ pub(crate) struct Exposure {
 #[derive(Default)]
 struct Samples {
     processes: Vec<ProcessId>,
+    is_frozen: bool,
     needed: u64,
     running: u64,
     out: u64,
@@ -32,9 +33,10 @@ struct Samples {
 
 impl Exposure {
     /// Call it before the fault begins. One that `may_be_fatal` can end the node at once.
-    pub(crate) fn start(pids: &[u32], may_be_fatal: bool) -> Result<Self> {
+    pub(crate) fn start(pids: &[u32], may_be_fatal: bool, is_frozen: bool) -> Result<Self> {
         let needed = if may_be_fatal { 1 } else { ENOUGH };
-        let mut samples = Samples { processes: identify(pids), needed, ..Samples::default() };
+        let mut samples =
+            Samples { processes: identify(pids), is_frozen, needed, ..Samples::default() };
         samples.take();
         let samples = Arc::new(Mutex::new(samples));
         let shared = Arc::clone(&samples);
@@ -53,6 +55,11 @@ impl Exposure {
         samples.running += 1;
     }
 
+    /// A pause by the freezer begins or ends. The state of a process does not show it.
+    pub(crate) fn set_frozen(&self, is_frozen: bool) {
+        lock(&self.samples).is_frozen = is_frozen;
+    }
+
     /// Whether the node has run for long enough, or for most of a short fault.
     pub(crate) fn has_run(self) -> bool {
         let mut samples = lock(&self.samples);
@@ -65,7 +72,7 @@ impl Samples {
     fn take(&mut self) {
         let pids = self.processes.iter().filter_map(ProcessId::pid);
         let stats = pids.filter(|pid| !has_pending_stop(*pid)).filter_map(Stat::of);
-        let awake: Vec<Stat> = stats.filter(|stat| !stat.is_stopped()).collect();
+        let awake: Vec<Stat> = stats.filter(|stat| !self.is_frozen && !stat.is_stopped()).collect();
         self.out += u64::from(awake.is_empty());
         // A process that waits for its tracer may be paused, or in a system call.
         self.running += u64::from(awake.iter().any(|stat| !stat.is_held_by_tracer()));

@@ -84,8 +84,11 @@ impl Helper {
         let properties = fault.get().properties();
         let is_command = matches!(fault, HostFault::Command(_));
         // A command shows its effect by its exit code, and a disk by its operations.
-        if !is_command && properties.needs == Needs::Nothing {
-            let exposure = Exposure::start(&self.processes, properties.may_be_fatal)?;
+        if rule == Activation::PAUSE {
+            self.exposures.values().for_each(|exposure| exposure.set_frozen(true));
+        } else if !is_command && properties.needs == Needs::Nothing {
+            let is_frozen = self.active.contains_key(Activation::PAUSE);
+            let exposure = Exposure::start(&self.processes, properties.may_be_fatal, is_frozen)?;
             self.exposures.insert(rule.clone(), exposure);
         }
         self.active.insert(rule.clone(), activation.clone());
@@ -101,6 +104,9 @@ impl Helper {
         let Some(activation) = self.active.remove(rule) else {
             return self.clocks.check().map(|()| Observed::DONE);
         };
+        if rule == Activation::PAUSE {
+            self.exposures.values().for_each(|exposure| exposure.set_frozen(false));
+        }
         let has_run = self.exposures.remove(rule).is_none_or(Exposure::has_run);
         let observed = activation.fault.get().heal(self, activation.context())?;
         Ok(if has_run {

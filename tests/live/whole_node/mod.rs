@@ -1,6 +1,8 @@
 //! A fault of a node that raftq did not start reaches all its descendants, and no other process.
 //! `node.py` shows how the processes are related.
 
+mod job;
+
 use raftq_common::clock::wait_for;
 use raftq_common::process::{self, Signal, Stat};
 use raftq_harness::owner::Scratch;

@@ -56,8 +56,9 @@ pub const VERDICTS: &[Capability] = &[NetAdmin, SysNice];
 pub const SEARCH: &[Capability] = &[DacReadSearch, SysPtrace];
 /// For measuring connections in the namespaces of nodes.
 pub const ROUND_TRIPS: &[Capability] = &[DacReadSearch, SysAdmin, SysPtrace];
-/// For faults of processes that raftq did not start: they are found in their namespaces.
-pub const FAULTS: &[Capability] = &[DacReadSearch, Kill, SysAdmin, SysPtrace];
+/// For faults of processes that raftq did not start: they are found in their namespaces, and a
+/// pause may need a cgroup.
+pub const FAULTS: &[Capability] = &[DacOverride, DacReadSearch, Kill, SysAdmin, SysPtrace];
 /// For the main thread and the guardian, which remove the rules, at a priority above all real-time
 /// tasks of the host, and continue stopped processes.
 pub const FIREWALL: &[Capability] =

@@ -2,14 +2,12 @@
 //!
 //! ```text
 //! record   the firewall rules of each raftq; orphans: chains without a record
-//! paused   signals to processes that raftq did not start, and which it has stopped;
-//!          job_control: the scripts that stop with them
+//! paused   signals to processes that raftq did not start, and which it has stopped
 //! undo     the changes of faults of hosts
 //! clean    removes what dead raftqs have left
 //! ```
 
 pub mod clean;
-mod job_control;
 pub mod orphans;
 pub mod paused;
 pub mod record;

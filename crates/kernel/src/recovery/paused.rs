@@ -5,10 +5,8 @@
 //! the guardian or `raftq clean` can continue them if raftq cannot.
 //!
 //! A parent such as `su` or `sudo` stops itself when its child stops. So the ancestors that were
-//! running are listed too, and are continued if they have stopped meanwhile. A script with job
-//! control is one that raftq stops itself (`job_control.rs`).
+//! running are listed too, and are continued if they have stopped meanwhile.
 
-use super::job_control;
 use super::undo::{self, ProcessId};
 use crate::state_directory::directory;
 use nix::errno::Errno;
@@ -99,46 +97,21 @@ struct Held {
     process: Pidfd,
     pause: Pause,
     ancestors: Vec<ProcessId>,
-    /// The one of them that must not see it stop.
-    script: Option<ProcessId>,
     reacted_by: Deadline,
 }
 
 impl Held {
-    /// The `others` may have stopped a script that has started several nodes.
-    fn new(node: usize, process: Pidfd, others: &[Self]) -> Self {
-        let may_continue = |who: &ProcessId| {
-            let runs = !Stat::of(who.pid).is_some_and(Stat::is_stopped);
-            who.pid != std::process::id()
-                && (runs || others.iter().any(|other| other.script == Some(*who)))
-        };
-        let ancestors = process::lineage(process.pid()).skip(1).filter_map(ProcessId::of);
-        let ancestors: Vec<_> = ancestors.filter(may_continue).collect();
-        let script = job_control::script_of(process.pid());
+    fn new(node: usize, process: Pidfd) -> Self {
+        let runs =
+            |pid: &u32| *pid != std::process::id() && !Stat::of(*pid).is_some_and(Stat::is_stopped);
+        let ancestors = process::lineage(process.pid()).skip(1).filter(runs);
         Self {
             node,
             pause: Pause::new(process.pid()),
-            script: ancestors.iter().copied().find(|who| Some(who.pid) == script),
-            ancestors,
+            ancestors: ancestors.filter_map(ProcessId::of).collect(),
             reacted_by: Deadline::after(REACTION_MAX),
             process,
         }
-    }
-
-    /// Sends SIGSTOP, once its script has stopped.
-    fn stop(&self) -> io::Result<()> {
-        if let Some(script) = self.script.and_then(|who| Pidfd::of(who).ok()) {
-            script.send(Signal::STOP)?;
-            let runs = |stat: Stat| stat.lives() && !stat.is_stopped();
-            while !self.reacted_by.passed() && Stat::of(script.pid()).is_some_and(runs) {
-                clock::pause(Duration::from_millis(1));
-            }
-        }
-        self.process.send(Signal::STOP)
-    }
-
-    fn keeps_stopped(&self, who: ProcessId) -> bool {
-        self.process.who == who || self.script == Some(who)
     }
 }
 
@@ -165,11 +138,11 @@ impl Paused {
             return Err(io::Error::other("raftq detaches from the cluster"));
         }
         let count = processes.len();
-        let hold = |process| Held::new(node, process, &state.held);
-        let new: Vec<_> = processes.into_iter().map(hold).collect();
-        state.held.splice(..0, new);
-        let stopped = write(&self.path, &state.held)
-            .and_then(|()| state.held[..count].iter().try_for_each(Held::stop));
+        let hold = |process| Held::new(node, process);
+        state.held.splice(..0, processes.into_iter().map(hold));
+        let stopped = write(&self.path, &state.held).and_then(|()| {
+            state.held[..count].iter().try_for_each(|held| held.process.send(Signal::STOP))
+        });
         if stopped.is_err() {
             let _ = self.go_on(&mut state, |of| of == node);
         }
@@ -224,7 +197,7 @@ impl Paused {
         let continued: Vec<_> = state.held.extract_if(.., is_continued).collect();
         let count = continued.len();
         for Held { mut ancestors, reacted_by, .. } in continued {
-            ancestors.retain(|who| !state.held.iter().any(|held| held.keeps_stopped(*who)));
+            ancestors.retain(|who| state.held.iter().all(|held| held.process.who != *who));
             failed = failed.and(continue_ancestors(&ancestors, reacted_by));
         }
         if count > 0 {
@@ -315,33 +288,7 @@ fn write(path: &Path, held: &[Held]) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::io::{BufRead as _, BufReader};
-    use std::process::{Command, Stdio};
-
-    #[test]
-    fn a_script_with_job_control_never_sees_its_jobs_stop() {
-        let job = "sh -c 'echo $$; exec sleep 60'";
-        let text = format!("set -m; {job} & {job}; echo status $?; wait");
-        let script = Command::new("bash").args(["-c", &text]).stdout(Stdio::piped()).spawn();
-        let mut script = script.expect("bash runs");
-        let mut lines = BufReader::new(script.stdout.take().expect("its output")).lines();
-        let mut line = || lines.next().expect("a line").expect("text");
-        let jobs = [line(), line()].map(|pid| pid.parse::<u32>().expect("a pid"));
-        let open = |pid| Pidfd::open(pid).expect("it lives");
-        let name = format!("raftq-test-{}.paused", std::process::id());
-        let paused = Paused { path: std::env::temp_dir().join(name), state: Mutex::default() };
-        let stands = || Stat::of(script.id()).is_some_and(Stat::is_stopped);
-        for (node, pid) in jobs.into_iter().enumerate() {
-            paused.stop(node, vec![open(pid)]).expect("a signal");
-            assert!(stands());
-        }
-        let standing = [0, 1].map(|node| paused.resume(node).map(|_| stands()).expect("a signal"));
-        for pid in jobs {
-            open(pid).send(Signal::KILL).expect("a signal");
-        }
-        assert_eq!((standing, line()), ([true, false], "status 137".into()));
-        script.wait().expect("it ends");
-    }
+    use std::process::Command;
 
     #[test]
     fn a_process_is_met_for_as_long_as_it_lives_and_no_other_after_it() {

@@ -252,8 +252,21 @@ pub fn all() -> Vec<Result<String, String>> {
 
 /// Thaws the cgroups that dead helpers have left frozen. This needs no capability.
 pub(crate) fn thaw() {
-    for record in paths() {
-        if let Ok(Some((_, Change::Setting { path, inode, former }))) = take(&record)
+    thaw_all(paths().iter().map(|record| take(record)));
+}
+
+/// The same for the living helpers of the raftq with this pid, which does not respond.
+pub fn thaw_for(raftq: u32) {
+    let is_own = |record: &&PathBuf| {
+        let helper = record.file_stem().and_then(|name| name.to_str()?.rsplit('-').next());
+        helper.and_then(|pid| Stat::of(pid.parse().ok()?)).is_some_and(|it| it.parent == raftq)
+    };
+    thaw_all(paths().iter().filter(is_own).map(|record| read(record, false)));
+}
+
+fn thaw_all(records: impl Iterator<Item = io::Result<Option<(File, Change)>>>) {
+    for record in records {
+        if let Ok(Some((_, Change::Setting { path, inode, former }))) = record
             && (path.ends_with("cgroup.freeze") || path.ends_with("freezer.state"))
         {
             // `all` reports what fails.
@@ -279,6 +292,11 @@ fn paths() -> Vec<PathBuf> {
 
 /// Locks and reads a record. `None` if its helper lives, or nothing is left to undo.
 fn take(path: &Path) -> io::Result<Option<(File, Change)>> {
+    read(path, true)
+}
+
+/// Reads a record, if it can be trusted. Unless it `takes` it, its helper may live.
+fn read(path: &Path, takes: bool) -> io::Result<Option<(File, Change)>> {
     let opened = File::open(directory())?;
     let flags = OFlag::O_RDONLY | OFlag::O_NOFOLLOW | OFlag::O_NONBLOCK | OFlag::O_CLOEXEC;
     let name = path.file_name().unwrap_or_default();
@@ -286,7 +304,7 @@ fn take(path: &Path) -> io::Result<Option<(File, Change)>> {
         Err(nix::Error::ENOENT) => return Ok(None),
         opened => File::from(opened?),
     };
-    match file.try_lock() {
+    match if takes { file.try_lock() } else { Ok(()) } {
         Err(TryLockError::WouldBlock) => return Ok(None),
         locked => locked?,
     }
@@ -310,7 +328,8 @@ fn take(path: &Path) -> io::Result<Option<(File, Change)>> {
         Some(Content { boot_id, change }) if boot_id == this_boot => {
             file.rewind().map(|()| Some((file, change)))
         }
-        _ => fs::remove_file(path).map(|()| None),
+        _ if takes => fs::remove_file(path).map(|()| None),
+        _ => Ok(None),
     }
 }
 

@@ -98,6 +98,11 @@ impl Hosts {
         self.of(node).inspect(|host| lock(host).follow());
     }
 
+    /// Whether the fault of this rule is in force.
+    pub(super) fn has(&self, node: usize, rule: &str) -> bool {
+        self.of(node).is_some_and(|host| lock(&host).active.contains_key(rule))
+    }
+
     /// Whether a fault is in force that may end the node.
     pub(super) fn may_end(&self, node: usize) -> bool {
         self.of(node).is_some_and(|host| lock(&host).active.values().any(|it| it.may_be_fatal))

@@ -5,7 +5,7 @@
 //!
 //! ```text
 //! site.rs      finds the processes of a node, without its supervisor (supervisors.rs)
-//! signals.rs   pauses and ends them
+//! signals.rs   pauses and ends them; job_control.rs: the shells that would notice a pause
 //! hosts.rs     faults of hosts, through restarts
 //! runtimes.rs  stops and starts containers and services (units.rs), and no other nodes
 //! logs.rs      copies the logs of the nodes from their runtimes
@@ -13,6 +13,7 @@
 //! ```
 
 mod hosts;
+mod job_control;
 pub mod logs;
 mod loss;
 mod runtimes;
@@ -218,7 +219,7 @@ impl Foreign {
             NodeAction::Pause => {
                 match self.watchdog(&site.nodes[node]).filter(|_| !claim.is_disposable()) {
                     Some(why) => Err(format!("{why}, and --disposable is not given")),
-                    None => self.pause(&site, &paused, node).map(Observed::Done),
+                    None => self.pause(claim, &site, &paused, node).map(Observed::Done),
                 }
             }
             NodeAction::CheckPause => {
@@ -239,6 +240,10 @@ impl Foreign {
         keeps_down: bool,
     ) -> Done {
         let (handle, verb) = (handle(site, node)?, if is_kill { "kill" } else { "stop" });
+        if handle.is_some() {
+            // A runtime may wait for a frozen process.
+            self.thaw(node)?;
+        }
         if !is_kill && keeps_down && handle.is_some() {
             // A paused process would not handle the signal of its runtime.
             resume(paused, node)?;
@@ -262,6 +267,7 @@ impl Foreign {
         handle.iter().try_for_each(|it| self.stopped.expect(node, it, Cause::Signal, verb))?;
         let mut signals = self.signals(paused, node, &site.processes(node)?);
         signals.send(if is_kill { Signal::KILL } else { Signal::TERM })?;
+        self.thaw(node)?;
         let remark = signals.await_end(is_kill)?;
         let Some(Handle::Unit(unit)) = handle else { return Ok(remark) };
         let hint = format!("unless systemd restarts it, run `sudo systemctl start {unit}`");
@@ -334,19 +340,41 @@ impl Foreign {
         let listeners = lock(&self.paused).remove(&node);
         let is_gone = listeners.is_some_and(|all| all.iter().all(|one| one.pid().is_none()));
         let missed = is_gone.then(|| ENDED_EARLY.into()).or_else(|| paused.interruption(node));
-        let remark = resume(paused, node)?;
-        Ok(missed.map_or(Observed::Done(remark), Observed::Missed))
+        let observed = match self.thaw(node)? {
+            Some(observed) => observed,
+            None => Observed::Done(resume(paused, node)?),
+        };
+        Ok(missed.map_or(observed, Observed::Missed))
     }
 
-    fn pause(&self, site: &Site, paused: &Paused, node: usize) -> Done {
-        if paused.has(node) {
+    /// Ends the pause of a shell's job. `None` if the node has no such pause.
+    fn thaw(&self, node: usize) -> Result<Option<Observed>, String> {
+        self.hosts
+            .has(node, Activation::PAUSE)
+            .then(|| self.hosts.end(node, Activation::PAUSE))
+            .transpose()
+    }
+
+    fn pause(&self, claim: Claim, site: &Site, paused: &Paused, node: usize) -> Done {
+        if paused.has(node) || self.hosts.has(node, Activation::PAUSE) {
             return Ok(Some("it was already paused".into()));
         }
         let processes = site.processes(node)?;
         if let Some(one) = processes.listeners.iter().find(|one| stays_paused(one.pid)) {
             return Err(format!("process {} had been stopped by another program", one.pid));
         }
-        self.signals(paused, node, &processes).pause()?;
+        let pids: Vec<_> = processes.listeners.iter().map(|one| one.pid).collect();
+        let freeze = |shell| (shell, self.inject(site, node, &Activation::pause()));
+        match job_control::shell_of(&pids).map(freeze) {
+            Some((_, Ok(_))) => {}
+            Some((shell, Err(why))) if !claim.is_disposable() => {
+                return Err(format!(
+                    "it cannot be frozen ({why}), and after SIGSTOP its shell (process {shell}) \
+                     would run its next command; start it with `setsid`, or pass --disposable"
+                ));
+            }
+            _ => self.signals(paused, node, &processes).pause()?,
+        }
         lock(&self.paused).insert(node, processes.listeners);
         Ok(None)
     }

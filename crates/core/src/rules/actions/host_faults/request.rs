@@ -19,6 +19,17 @@ pub struct Activation {
 }
 
 impl Activation {
+    /// The `rule` of [`Activation::pause`]. No rule has an empty name.
+    pub const PAUSE: &str = "";
+
+    /// A pause by the freezer, which lasts until it is ended.
+    #[must_use]
+    pub fn pause() -> Self {
+        let year = std::time::Duration::from_secs(365 * 86_400);
+        let fault = HostFault::Cpu(super::cpu::Cpu::Pauses(year, 2 * year));
+        Self { rule: Self::PAUSE.into(), fault, seed: 0, optional: false }
+    }
+
     /// What the fault gets to know about it.
     #[must_use]
     pub fn context(&self) -> Context<'_> {
