@@ -55,6 +55,17 @@ fn overlapping_faults_of_a_node_last_until_the_last_one_ends() {
 }
 
 #[test]
+fn a_sudden_end_misses_a_node_that_a_stop_is_still_ending() {
+    for action in ["kill", "crash", "power_failure"] {
+        let history = run(&format!(
+            "mode run\nfile {{ rules: [{{ node: n2, do: stop, at: 1s, for: 5s }}, \
+             {{ node: n2, do: {action}, at: 2s, for: 1s }}] }}\n500ms slow n2 3s"
+        ));
+        must_name(&history, 2, "a `stop` was still ending it");
+    }
+}
+
+#[test]
 fn a_pause_goes_on_after_a_kill_but_needs_a_process() {
     let nested = |outer: &str, inner: &str| {
         run(&format!(

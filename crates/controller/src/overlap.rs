@@ -77,7 +77,7 @@ impl Controller {
                 fault.deferred &= if job.overlap == Overlap::ThenPause { !node } else { !0 };
             }
         }
-        if job.overlap == Overlap::StaysDown {
+        if by_others == Some(Outage::Down) {
             self.note_void_kill(id, job);
         }
         if self.keeps_out(job) {
@@ -95,8 +95,8 @@ impl Controller {
             let acts = !other.undo && other.overlap != Overlap::StaysDown;
             acts && other.action == ProcessAction::Stop && other.node == job.node
         };
-        let is_kill = matches!(job.action, ProcessAction::Kill | ProcessAction::Crash) && !job.undo;
-        if is_kill && self.jobs.iter().any(stops) {
+        let is_kill = job.action == ProcessAction::Kill || job.action.takes_host_down();
+        if is_kill && !job.undo && self.jobs.iter().any(stops) {
             let flaw = format!("missed {}: a `stop` was still ending it", self.node_name(job.node));
             self.records[id].activation(job.activation).flaw.get_or_insert(flaw);
         }
