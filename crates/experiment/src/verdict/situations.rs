@@ -3,7 +3,7 @@
 use super::Recording;
 use raftq_common::time::Nanos;
 use raftq_core::observe::Event;
-use raftq_core::wire::Kind;
+use raftq_core::wire::{Kind, Message};
 use raftq_results::facts::ReportedRole;
 use raftq_results::gap::Gap;
 use raftq_results::obligations::{Declared, Obligations};
@@ -44,6 +44,15 @@ impl Recording<'_> {
         if has_arrived(kind, file.valid_events(), start) {
             return Ok(());
         }
+        let is_sent = |event| match event {
+            Event::Seen(seen) => seen.message.kind == kind && seen.at >= start,
+            _ => false,
+        };
+        if StoredRun::at(&self.run.directory).messages()?.valid_events().any(is_sent) {
+            return Err("none of those that were sent was seen to arrive; let its receiver run \
+                        for longer without a fault"
+                .into());
+        }
         let adapter = &self.run.adapter;
         let advice = match kind {
             Kind::Snapshot if adapter.variants().any(|name| name == "small-log") => {
@@ -68,12 +77,15 @@ fn has_new_leader(reported: &[Reported], start: Nanos) -> bool {
 }
 
 /// Whether a message of this kind was sent after `start`, raftq has let it through, and the process
-/// that it was for has sent something after that. A node that is down or paused reads nothing.
+/// that it was for has gone on after that. A node that is down or paused reads nothing.
 fn has_arrived(kind: Kind, events: impl Iterator<Item = Event>, start: Nanos) -> bool {
     let (mut withheld, mut receivers) = (HashMap::new(), HashSet::new());
     for event in events {
         match event {
-            Event::Seen(seen) if seen.from.is_some_and(|it| receivers.contains(&it)) => {
+            Event::Seen(seen)
+                if seen.from.is_some_and(|it| receivers.contains(&it))
+                    && shows_arrival(kind, &seen.message) =>
+            {
                 return true;
             }
             Event::Seen(seen) if seen.message.kind == kind && seen.at >= start => {
@@ -97,12 +109,19 @@ fn has_arrived(kind: Kind, events: impl Iterator<Item = Event>, start: Nanos) ->
     false
 }
 
+/// Whether this later message of a receiver shows that one of a kind has arrived. A snapshot is
+/// seen when its transfer begins, so the receiver has to accept it, or entries after it.
+fn shows_arrival(kind: Kind, later: &Message) -> bool {
+    let is_response = matches!(later.kind, Kind::SnapshotResponse | Kind::AppendResponse);
+    kind != Kind::Snapshot || (is_response && later.granted != Some(false))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use raftq_core::observe::Seen;
     use raftq_core::packet::NodeId;
-    use raftq_core::wire::{Message, Way};
+    use raftq_core::wire::Way;
 
     #[test]
     fn a_message_arrives_only_at_a_process_that_goes_on() {
@@ -123,6 +142,13 @@ mod tests {
         assert!(!arrives(&[&sent]) && !arrives(&[&held, &reply]));
         assert!(!arrives(&[&held, &ended, &started, &released, &reply]));
         assert!(!arrives(&[&ended, &sent, &started, &reply]));
+        assert!(!arrives(&[&sent, &seen(Kind::HeartbeatResponse, [1, 0], false)]));
+        let mut response = seen(Kind::SnapshotResponse, [1, 0], false);
+        assert!(arrives(&[&sent, &response]));
+        if let Event::Seen(seen) = &mut response {
+            seen.message.granted = Some(false);
+        }
+        assert!(!arrives(&[&sent, &response]));
     }
 
     #[test]
