@@ -41,21 +41,18 @@ pub(super) fn all(run: &Path, summary: &Summary) -> Vec<Symptom> {
 pub(super) fn without_result(facts: &[TimedFact], lasted: Nanos) -> Option<Symptom> {
     let mut phases = facts.iter().filter(|event| matches!(event.fact, Fact::Phase { .. }));
     let limit = overdue_after(phases.nth(1)?.run_ns);
-    let before_shutdown = || {
-        let at = shutdown(facts)?;
-        absent_node(&facts[..at], facts[at].run_ns, limit)
-    };
-    absent_node(facts, lasted.0, limit).or_else(before_shutdown)
+    let before = |at: usize| absent_node(&facts[..at], facts[at].run_ns, limit);
+    absent_node(facts, lasted.0, limit).or_else(|| last_kills(facts).find_map(before))
 }
 
-/// The position of the first of the kills with which a run ends. No phase or start follows it.
-fn shutdown(facts: &[TimedFact]) -> Option<usize> {
+/// The positions of the kills that no phase or start follows, such as those that end a run.
+fn last_kills(facts: &[TimedFact]) -> impl Iterator<Item = usize> {
     let goes_on = |event: &TimedFact| {
         matches!(event.fact, Fact::Phase { .. } | Fact::State { state: NodeState::Starting, .. })
     };
     let is_kill =
-        |at: &usize| matches!(facts[*at].fact, Fact::State { state: NodeState::Down, .. });
-    (facts.iter().rposition(goes_on)?..facts.len()).find(is_kill)
+        move |at: &usize| matches!(facts[*at].fact, Fact::State { state: NodeState::Down, .. });
+    (facts.iter().rposition(goes_on).unwrap_or(0)..facts.len()).filter(is_kill)
 }
 
 fn overdue_after(first_start_ns: u64) -> u64 {
@@ -145,8 +142,9 @@ mod tests {
         assert!(is_doubt(0, 6) && !is_doubt(0, 4) && !is_doubt(1, 6));
         let is_doubt_if_killed = |seconds| {
             let down = Fact::State { state: NodeState::Down, how: String::new() };
-            let facts =
-                [&facts[..], &[phase(3), of_n3(Nanos::from_secs(seconds).0, down)]].concat();
+            let by_fault = TimedFact { nodes: vec!["n1".into()], ..of_n3(4, down.clone()) };
+            let at_end = of_n3(Nanos::from_secs(seconds).0, down);
+            let facts = [&facts[..], &[phase(3), by_fault, at_end]].concat();
             without_result(&facts, Nanos::from_secs(60)).is_some()
         };
         assert!(is_doubt_if_killed(6) && !is_doubt_if_killed(4));
