@@ -186,18 +186,23 @@ fn a_weaker_promise_is_no_fix() {
 }
 
 #[test]
-fn a_load_without_the_operation_of_the_find_is_no_fix() {
-    let (violates, operation) = (vec!["linearizable".into()], Some("read".into()));
-    let find = Find { violates, operation, ..Find::default() };
-    let verdict = |function: &str, results| {
-        let calls = [(function.to_owned(), results)].into();
-        let mut summary = Run::default().summary();
+fn a_load_without_an_operation_of_the_find_is_no_fix() {
+    let with = |run: Run, successes: [u64; 3]| {
+        let calls = ["read", "write", "cas"].into_iter().zip(successes);
+        let calls = calls.map(|(function, count)| (function.to_owned(), [count, 9, 9])).collect();
+        let mut summary = run.summary();
         summary.calls = vec![(Keyword::new("register"), Counts { calls, ..Counts::default() })];
-        needs::judge(&find, &[], &summary).ledger.verdict()
+        summary
     };
-    assert_eq!(verdict("read", [1, 0, 0]), CheckVerdict::Holds);
-    assert_eq!(verdict("read", [0, 9, 9]), CheckVerdict::Undecided);
-    assert_eq!(verdict("write", [9, 0, 0]), CheckVerdict::Undecided);
+    for bug in BUGS {
+        let shown = with(Run::with(bug), [90, 3, 1]);
+        let find = needs::of_violation(&Symptom::all(&shown)[0], &shown, "embedded");
+        let holds = |successes| {
+            let claim = needs::judge(&find, &[], &with(Run::default(), successes));
+            claim.ledger.verdict() == CheckVerdict::Holds
+        };
+        assert_eq!([[1, 1, 0], [9, 0, 9], [0, 9, 9]].map(holds), [true, false, false], "{bug:?}");
+    }
 }
 
 #[test]

@@ -10,27 +10,46 @@ use raftq_harness::system::{Extra, Operation, Promise};
 use raftq_results::claims::Claim;
 use raftq_results::verdict_stored::Summary;
 use raftq_scenario::{Find, Scenario};
+use std::collections::BTreeMap;
+
+/// A function that has succeeded so often will hardly fail to in another run by chance.
+const OFTEN: u64 = 10;
 
 /// A find of this violation, with what has shown it in this run.
 pub(crate) fn of_violation(symptom: &Symptom, summary: &Summary, adapter: &str) -> Find {
     let of_history = evidence_of(summary, &symptom.check);
-    let blamed = of_history.map(|evidence| evidence.anomaly.clone());
+    let blamed = of_history.map(|evidence| evidence.anomaly.as_str());
     let mut alarms = summary.network.wire.iter().flat_map(|wire| &wire.alarms);
     let alarm = alarms.find(|alarm| alarm.invariant.word() == symptom.name);
     Find {
         guarantees: alarm.map(|alarm| alarm.rests_on.clone()).unwrap_or_default(),
         violates: vec![symptom.name.clone()],
         evidence: summary.sources_of(&symptom.name),
-        operation: blamed.filter(|function| has_succeeded(summary, function)),
+        operations: operations(summary, blamed),
         promised: promised(summary).filter(|_| of_history.is_some()).collect(),
         variants: settings(adapter, adapter),
         ..Find::default()
     }
 }
 
-fn has_succeeded(summary: &Summary, function: &str) -> bool {
-    let mut counts = summary.calls.iter().filter_map(|(_, counts)| counts.calls.get(function));
-    counts.any(|[answered, ..]| *answered > 0)
+/// The functions that a violation may need. A stale read also needs a write, and a lost entry too.
+fn operations(summary: &Summary, blamed: Option<&str>) -> Vec<String> {
+    let mut all = successes(summary);
+    let mut counts: Vec<u64> = all.values().copied().collect();
+    counts.sort_unstable();
+    let least = counts.iter().nth_back(1).map_or(0, |second| OFTEN.min(*second));
+    all.retain(|function, count| *count >= least || Some(*function) == blamed);
+    all.into_keys().map(Into::into).collect()
+}
+
+/// The functions that have succeeded, and how often.
+fn successes(summary: &Summary) -> BTreeMap<&str, u64> {
+    let mut all = BTreeMap::new();
+    for (function, [answered, ..]) in summary.calls.iter().flat_map(|(_, counts)| &counts.calls) {
+        *all.entry(function.as_str()).or_default() += answered;
+    }
+    all.retain(|_, count| *count > 0);
+    all
 }
 
 fn promised(summary: &Summary) -> impl Iterator<Item = Operation> {
@@ -126,9 +145,10 @@ pub(super) fn judge(find: &Find, expected: &[String], summary: &Summary) -> Clai
             CheckVerdict::NotMade => unchecked = unchecked.or_else(|| Some(not_made())),
         }
     }
-    if let Some(function) = find.operation.as_ref().filter(|it| !has_succeeded(summary, it)) {
+    let succeeded = successes(summary);
+    for function in find.operations.iter().filter(|it| !succeeded.contains_key(it.as_str())) {
         ledger.record(Outcome::Missing);
-        reasons.push(format!("the bug was seen in a `{}`, and none succeeded", shown(function)));
+        reasons.push(format!("the bug was seen with `{}`, and none succeeded", shown(function)));
     }
     for operation in &find.promised {
         if !promised(summary).any(|kept| kept == *operation) {

@@ -19,7 +19,7 @@ const KEYS: &[&str] = &[
     "failed",
     "evidence",
     "variants",
-    "operation",
+    "operations",
     "promised",
     "guarantees",
     "quorums",
@@ -51,8 +51,8 @@ pub struct Find {
     pub evidence: Vec<Source>,
     /// The variants of the adapter that a trial needs.
     pub variants: Vec<String>,
-    /// The function of the operation that has shown it, such as `read`. A trial needs a success.
-    pub operation: Option<String>,
+    /// The functions of the load that has shown it, such as `read`. Each has to succeed in a trial.
+    pub operations: Vec<String>,
     /// The operations that the adapter has to promise as linearizable.
     pub promised: Vec<Operation>,
     /// The guarantees that the violation rests on. The protocol has to keep them.
@@ -72,7 +72,7 @@ impl Find {
             "trigger": (!self.trigger.is_empty()).then_some(&self.trigger),
             "evidence": (!self.evidence.is_empty()).then_some(&self.evidence),
             "variants": (!self.variants.is_empty()).then_some(&self.variants),
-            "operation": self.operation,
+            "operations": (!self.operations.is_empty()).then_some(&self.operations),
             "promised": (!self.promised.is_empty()).then_some(&self.promised),
             "guarantees": (!self.guarantees.is_empty()).then_some(&self.guarantees),
             "quorums": self.quorums,
@@ -93,7 +93,7 @@ pub(super) fn read(reader: &mut Reader<'_>, node: &Node) -> Option<Find> {
         failed: reader.field(&object, "failed", rate),
         evidence: reader.field(&object, "evidence", sources).unwrap_or_default(),
         variants: reader.field(&object, "variants", texts).unwrap_or_default(),
-        operation: reader.field(&object, "operation", text),
+        operations: reader.field(&object, "operations", texts).unwrap_or_default(),
         promised: reader.field(&object, "promised", operations).unwrap_or_default(),
         guarantees: reader.field(&object, "guarantees", guarantees).unwrap_or_default(),
         quorums: reader.field(&object, "quorums", quorums),
@@ -207,7 +207,7 @@ mod tests {
             failed: Some((3, 5)),
             evidence: Source::ALL.into(),
             variants: vec!["small-log".into()],
-            operation: Some("read".into()),
+            operations: vec!["read".into(), "write".into()],
             promised: OPERATIONS.into(),
             guarantees: vec!["index_is_match".into()],
             quorums: Some(Quorums { elect: 3, commit: 1 }),

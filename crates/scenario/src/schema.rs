@@ -129,9 +129,9 @@ fn find() -> Value {
              no binary.",
         ),
         key(
-            "operation",
-            &json!({ "type": "string" }),
-            "The operation that has shown the bug, such as `read`. One has to succeed in a trial.",
+            "operations",
+            &texts,
+            "The kinds of operations that have to succeed in a trial, such as `read`.",
         ),
         key(
             "promised",
