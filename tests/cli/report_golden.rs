@@ -166,6 +166,20 @@ fn without_events_the_rest_is_shown_and_the_missing_file_is_named() {
 }
 
 #[test]
+fn the_summary_of_another_run_gives_no_verdict() {
+    let directory = copy(RUN);
+    let path = directory.path().join("summary.json");
+    let text = fs::read_to_string(&path).expect("a summary");
+    let mut summary: Value = serde_json::from_str(&text).expect("JSON");
+    summary["timeline"]["started"] = "2020-01-01T00:00:00.000Z".into();
+    fs::write(&path, summary.to_string()).expect("a file");
+    assert_eq!(story(directory.path()).verdict.word.word(), "undecided");
+    let other = copy(RUN);
+    let (code, _, stderr) = raftq(&["report", &shown(other.path()), &shown(directory.path())]);
+    assert!(code == Some(4) && stderr.contains("is of another run"), "{stderr}");
+}
+
+#[test]
 fn directories_of_older_versions_are_shown_as_far_as_possible() {
     let directory = copy(RUN);
     let path = directory.path().join("summary.json");

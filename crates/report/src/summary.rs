@@ -33,11 +33,12 @@ impl AnySummary {
             Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(None),
             Err(e) => return Err(e.to_string()),
         };
-        if SessionSummary::is_one(&text) {
-            return SessionSummary::read(&text)
-                .map(|session| Some(Self::Session(Box::new(session))));
-        }
         let plain = |why: String| why.lines().next().unwrap_or_default().to_owned();
+        if SessionSummary::is_one(&text) {
+            let session = SessionSummary::read(&text)?;
+            run.require_own(&session.timeline).map_err(plain)?;
+            return Ok(Some(Self::Session(Box::new(session))));
+        }
         run.summary().map(|summary| Some(Self::Run(Box::new(summary)))).map_err(plain)
     }
 

@@ -4,8 +4,10 @@
 
 use super::StoredRun;
 use crate::commands::quoted;
-use crate::directory::{JUNIT, RECIPE, RULES, SCENARIO, SEED, SUMMARY, is_plain};
+use crate::directory::{EVENTS, JUNIT, RECIPE, RULES, SCENARIO, SEED, SUMMARY, is_plain};
+use crate::facts::Fact;
 use crate::recipe::{self, Recipe};
+use crate::timeline::Timeline;
 use crate::verdict_stored::{Summary, VERSION};
 use clap::ValueEnum;
 use quick_junit::{Report, TestSuite};
@@ -64,11 +66,27 @@ impl StoredRun<'_> {
         }
         let mut summary: Summary = serde_json::from_str(&text)
             .map_err(|e| format!("{at}: this was not written by raftq ({e})\n  {again}"))?;
+        self.require_own(&summary.timeline)?;
         // Up to release 0.4.0, only a note says that.
         summary.is_in_memory |=
             summary.notes.iter().any(|note| note.starts_with("no node has written a file"));
         summary.directory = self.directory.display().to_string();
         Ok(summary)
+    }
+
+    /// Fails if the summary with this timeline was copied in from another run.
+    pub fn require_own(&self, timeline: &Timeline) -> Result<(), String> {
+        let claimed = &timeline.started;
+        match self.facts().next().map(|first| first.fact) {
+            Some(Fact::Run { started, .. }) if !claimed.is_empty() && *claimed != started => {
+                Err(format!(
+                    "{}: it is of another run than {EVENTS}\n  help: copy the whole directory of \
+                     one run",
+                    self.path(SUMMARY).display()
+                ))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// The text of the summary, which is that of a run or of an attached session.
