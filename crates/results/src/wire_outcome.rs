@@ -22,7 +22,7 @@ const DISAGREEMENT: &str = "either the description of the protocol is wrong, or 
 
 const RESTS_ON_PROPOSAL: &str =
     "; this rests on the description that raftq has proposed, so compare that with the source";
-const RESTS_ON_DESCRIPTION: &str = "; if the nodes have sent other values, correct the description";
+const RESTS_ON_DESCRIPTION: &str = "; if a field means something else, correct the description";
 
 /// The width of printed lists.
 const COLUMNS: usize = 90;

@@ -5,7 +5,7 @@
 
 use super::account::Account;
 use super::alarm::{Alarm, Invariant};
-use super::index_range::IndexRange;
+use super::index_plausibility::IndexPlausibility;
 use crate::wire::fit::{Fit, State};
 use crate::wire::{Invariants, Kind, Message};
 use raftq_common::ledger::Outcome;
@@ -24,7 +24,7 @@ pub struct Doubts {
     pub(super) has_election: bool,
     /// Alarms that a wrong description explains.
     pub(super) withheld: Vec<Alarm>,
-    indexes: IndexRange,
+    indexes: IndexPlausibility,
 }
 
 impl Doubts {
@@ -135,7 +135,7 @@ impl Doubts {
     }
 }
 
-/// Commits also show who the voters are, and what a node has to keep.
+/// Whether an invariant rests on committed or acknowledged indexes.
 fn needs_indexes(invariant: Invariant) -> bool {
     matches!(invariant, Invariant::LeaderCompleteness | Invariant::CommitsOwnTerm)
         || invariant.needs_all_messages()

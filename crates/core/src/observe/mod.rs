@@ -7,7 +7,7 @@
 //! replaced.rs restarts that raftq did not make, and what they leave undecided
 //! losses.rs   groups in memory, and what a restart excuses there
 //! members.rs  the members that a message does not name
-//! doubts.rs   what the description of a protocol leaves in doubt; index_range.rs: its indexes
+//! doubts.rs   what the description of a protocol leaves in doubt, with index_plausibility.rs
 //! model/      the role, term, vote and log of each node, and the request of each response
 //! group.rs    one group: leaders, votes, terms; ballots.rs: votes that have an old term
 //! logs.rs     what leaders report about their logs; store.rs keeps it, with a limit
@@ -42,7 +42,7 @@ mod excerpts;
 pub mod file;
 mod group;
 mod incarnations;
-mod index_range;
+mod index_plausibility;
 mod leaders;
 mod logs;
 mod losses;

@@ -172,6 +172,8 @@ struct Cursor<'a> {
     before: Option<i64>,
     /// What the entries so far have left of [`Data`].
     data: &'a [u8],
+    /// Whether `term` gives the term of these entries. It may be the path of their message's term.
+    has_term: bool,
 }
 
 impl Entries {
@@ -255,7 +257,14 @@ impl<'a> Reading<'_, 'a> {
             self.note_number_as_flag(kind, granted);
         }
         if let Some(entries) = &mapping.entries {
-            let mut cursor = Cursor { before, data: self.data(entries)? };
+            // A leader also sends entries of earlier terms, but none after one of its own.
+            let has_term = message.previous.is_none_or(|it| Some(it.term) == message.term)
+                || !entries
+                    .term
+                    .iter()
+                    .zip(&mapping.term)
+                    .any(|(own, it)| own.how.overlaps(&it.how));
+            let mut cursor = Cursor { before, data: self.data(entries)?, has_term };
             self.all_entries(entries, message, &mut cursor)?;
             if !cursor.data.is_empty() && !self.is_cut {
                 return Err((WRONG_LENGTHS, entries.each.affects));
@@ -402,7 +411,7 @@ impl<'a> Reading<'_, 'a> {
         entries: &'static Entries,
         entry: Value<'a>,
         message: &mut Message,
-        Cursor { before, data }: &mut Cursor<'a>,
+        Cursor { before, data, has_term }: &mut Cursor<'a>,
     ) -> Read<()> {
         message.entries = message.entries.saturating_add(1);
         self.context.set(Root::Entry, entry);
@@ -427,10 +436,8 @@ impl<'a> Reading<'_, 'a> {
                        of the description or of the system";
             return Err((why, entries.each.affects));
         }
-        let (Some(index), Some(term)) = (index.or(following), self.number(entries.term.as_ref())?)
-        else {
-            return Ok(());
-        };
+        let term = self.number(entries.term.as_ref())?.filter(|_| *has_term);
+        let (Some(index), Some(term)) = (index.or(following), term) else { return Ok(()) };
         let mut hash = self.schema.hash(&entries.hash, self.context);
         if let Some((ignored, shape)) = &entries.ignore {
             hash ^= self.schema.rest(entry, ignored, *shape, index);

@@ -147,6 +147,14 @@ pub(super) struct Expression {
 }
 
 impl Expression {
+    /// Whether both read one field.
+    pub(super) fn overlaps(&self, other: &Self) -> bool {
+        let (Source::Paths(own), Source::Paths(others)) = (&self.source, &other.source) else {
+            return false;
+        };
+        own.iter().any(|one| others.iter().any(|it| it.root == one.root && it.steps == one.steps))
+    }
+
     pub(super) const fn of(source: Source) -> Self {
         Self { source, default: None, times: 1, add: 0, align: 1 }
     }

@@ -60,18 +60,20 @@ fn a_counter_is_neither_a_vote_nor_a_commit_index() {
     undecided(&granted("seq"), &votes, "the boolean `yes`");
     assert_eq!(verdict(&granted("{ not: { field: seq, is: 0 } }"), &votes), "one_vote");
 
-    let led = |commits: &dyn Fn(i64) -> i64| {
+    let led = |count, commits: &dyn Fn(i64) -> i64| {
         let mut all: Vec<_> =
-            (0..30).map(|i| append(1, 1, [i, i.min(1)], commits(i), &[json!("a")])).collect();
+            (0..count).map(|i| append(1, 1, [i, i.min(1)], commits(i), &[json!("a")])).collect();
         all.extend([ask(2, 0, 2, [9, 1]), grant(0, 2, 2), append(2, 2, [9, 1], 0, &[json!("b")])]);
         all
     };
-    assert_eq!(verdict(JSON, &led(&|i| i)), "leader_completeness");
-    undecided(JSON, &led(&|i| 3 * i + 5), "values of `commit` are beyond");
+    for count in [12, 30] {
+        assert_eq!(verdict(JSON, &led(count, &|i| i)), "leader_completeness");
+        undecided(JSON, &led(count, &|i| 3 * i + 5), "values of `commit` are beyond");
+    }
 }
 
 #[test]
-fn a_counter_is_no_acknowledged_index() {
+fn a_counter_or_a_constant_is_no_acknowledged_index() {
     let description = JSON.replace("append_entries } }", "append_entries, ok: append_answer } }")
         + "append_answer: { granted: true, index: at }";
     let acknowledged = |index: &dyn Fn(i64) -> i64| {
@@ -81,6 +83,19 @@ fn a_counter_is_no_acknowledged_index() {
     };
     assert_eq!([acknowledged(&|i| i + 1), acknowledged(&|i| i + 2)], ["holds"; 2]);
     assert!(acknowledged(&|i| 3 * i + 5).contains("indexes of `append_answer` are beyond"));
+    for constant in [0, 1, 4] {
+        assert!(acknowledged(&|_| constant).contains("are far behind the commits"), "{constant}");
+    }
+}
+
+#[test]
+fn the_term_of_a_message_is_not_that_of_an_older_entry() {
+    let description = JSON.replace("each: log, term: term", "each: log, term: $message.term");
+    let old = json!([{ "term": 1, "command": "a" }]);
+    let mut again = json!({ "type": "add", "id": "s2", "term": 2, "at": [0, 0], "commit": 1 });
+    again["log"] = old;
+    let messages = [append(1, 1, [0, 0], 1, &[json!("a")]), sent(2, 0, &again)];
+    assert_eq!([verdict(JSON, &messages), verdict(&description, &messages)], ["holds"; 2]);
 }
 
 #[test]
