@@ -195,7 +195,7 @@ fn a_load_without_an_operation_of_the_find_is_no_fix() {
         summary
     };
     for bug in BUGS {
-        let shown = with(Run::with(bug), [90, 3, 1]);
+        let shown = with(Run::with(bug), [90, 30, 1]);
         let find = needs::of_violation(&Symptom::all(&shown)[0], &shown, "embedded");
         let holds = |successes| {
             let claim = needs::judge(&find, &[], &with(Run::default(), successes));

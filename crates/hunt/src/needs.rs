@@ -13,7 +13,7 @@ use raftq_scenario::{Find, Scenario};
 use std::collections::BTreeMap;
 
 /// A function that has succeeded so often will hardly fail to in another run by chance.
-const OFTEN: u64 = 10;
+const OFTEN: u64 = 20;
 
 /// A find of this violation, with what has shown it in this run.
 pub(crate) fn of_violation(symptom: &Symptom, summary: &Summary, adapter: &str) -> Find {
@@ -37,7 +37,9 @@ fn operations(summary: &Summary, blamed: Option<&str>) -> Vec<String> {
     let mut all = successes(summary);
     let mut counts: Vec<u64> = all.values().copied().collect();
     counts.sort_unstable();
-    let least = counts.iter().nth_back(1).map_or(0, |second| OFTEN.min(*second));
+    // The violation of a history takes two operations, however rarely they succeed.
+    let second = counts.iter().nth_back(1).filter(|_| blamed.is_some());
+    let least = second.map_or(OFTEN, |second| OFTEN.min(*second));
     all.retain(|function, count| *count >= least || Some(*function) == blamed);
     all.into_keys().map(Into::into).collect()
 }
