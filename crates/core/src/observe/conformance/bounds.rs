@@ -144,8 +144,9 @@ pub(super) struct Progress {
     pub(super) previous_at_promise: u64,
     /// The highest index that a response has shown it to have.
     pub(super) shown: u64,
-    /// The end of its log in its first acknowledgement, if responses have that.
-    pub(super) first_end: Option<u64>,
+    /// For its latest connections, the end of its log in the first acknowledgement there, if
+    /// responses have that.
+    pub(super) first_ends: [Option<(u64, u64)>; 4],
     /// Whether the leader has ordered it to truncate its log, without sending entries.
     may_have_truncated: bool,
     /// Whether it may have got entries in a snapshot, or in another message that does not list

@@ -94,11 +94,15 @@ pub(super) fn response(cluster: &mut Cluster, sent: &Sent, judge: &mut Judge<'_,
 fn moved_end(cluster: &mut Cluster, sent: &Sent, term: u64) -> Option<u64> {
     let (message, progress) = (&sent.seen.message, cluster.progress(term, sent.from)?);
     let end = message.index?;
+    // A response on another connection may be older than all that were seen.
+    let flow = sent.seen.flow;
+    let first = progress.first_ends.iter().flatten().find(|(own, _)| *own == flow).copied();
     // The response to a heartbeat may overtake that to an earlier append.
-    if message.kind == Kind::AppendResponse {
-        progress.first_end.get_or_insert(end);
+    if first.is_none() && message.kind == Kind::AppendResponse {
+        progress.first_ends.rotate_right(1);
+        progress.first_ends[0] = Some((flow, end));
     }
-    (progress.first_end? != end).then_some(end)
+    (first?.1 != end).then_some(end)
 }
 
 /// The lowest and the highest index that a response without a match index may acknowledge.
