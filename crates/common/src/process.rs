@@ -109,6 +109,36 @@ pub fn read(pid: u32, file: &str) -> Option<String> {
     Some(String::from_utf8_lossy(&bytes).into_owned())
 }
 
+/// Whether a process ignores or catches a signal.
+#[must_use]
+pub fn handles(pid: u32, signal: Signal) -> bool {
+    let status = read(pid, "status").unwrap_or_default();
+    let fields = status.lines().filter_map(|line| line.split_once(":\t"));
+    let masks = fields.filter(|(name, _)| ["SigIgn", "SigCgt"].contains(name));
+    let mut masks = masks.filter_map(|(_, mask)| u64::from_str_radix(mask, 16).ok());
+    masks.any(|mask| mask >> (signal.as_raw() - 1) & 1 == 1)
+}
+
+/// Whether a thread of a process is in a wait that ends when a child stops.
+#[must_use]
+pub fn waits_for_stop(pid: u32) -> bool {
+    use nix::libc;
+    // `proc_pid_syscall(5)`: the number of the call, and its arguments.
+    let options = |call: String| {
+        let mut words = call.split(' ');
+        let place = match words.next()?.parse().ok()? {
+            libc::SYS_wait4 => 2,
+            libc::SYS_waitid => 3,
+            _ => return None,
+        };
+        i32::from_str_radix(words.nth(place)?.strip_prefix("0x")?, 16).ok()
+    };
+    let threads = fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
+    let calls = threads.filter_map(|thread| fs::read_to_string(thread.path().join("syscall")).ok());
+    // `WSTOPPED` of `waitid` is the same bit.
+    calls.filter_map(options).any(|options| options & libc::WUNTRACED != 0)
+}
+
 /// The pids of all processes that are visible to this one.
 pub fn all() -> impl Iterator<Item = u32> {
     let entries = fs::read_dir("/proc").into_iter().flatten().flatten();

@@ -52,6 +52,7 @@ impl Exposure {
     pub(crate) fn restarted(&self, pids: &[u32]) {
         let mut samples = lock(&self.samples);
         samples.processes = identify(pids);
+        samples.is_frozen = false;
         samples.running += 1;
     }
 

@@ -59,6 +59,9 @@ impl Helper {
             }
             Request::Inject(activation) => return self.inject(&activation).map(Observed::Done),
             Request::End(rule) => return self.end(&rule),
+            Request::Freeze => return self.pause(true).inspect_err(|_| drop(self.pause(false))),
+            Request::CheckFrozen => return self.pause(self.pressure.is_paused),
+            Request::Thaw => return self.pause(false),
             Request::Sync => self.disk()?.sync().context(|| "syncing its disk".into())?,
         }
         Ok(Observed::DONE)
@@ -79,15 +82,22 @@ impl Helper {
         self.clocks.follow(&mut self.family)
     }
 
+    fn pause(&mut self, is_paused: bool) -> Result<Observed> {
+        self.exposures.values().for_each(|exposure| exposure.set_frozen(is_paused));
+        Ok(if self.pressure.pause(is_paused, &mut self.family)? {
+            Observed::DONE
+        } else {
+            Observed::Missed("the pause ended early: the node was thawed or restarted".into())
+        })
+    }
+
     fn inject(&mut self, activation: &Activation) -> Result<Remark> {
         let Activation { rule, fault, .. } = activation;
         let properties = fault.get().properties();
         let is_command = matches!(fault, HostFault::Command(_));
         // A command shows its effect by its exit code, and a disk by its operations.
-        if rule == Activation::PAUSE {
-            self.exposures.values().for_each(|exposure| exposure.set_frozen(true));
-        } else if !is_command && properties.needs == Needs::Nothing {
-            let is_frozen = self.active.contains_key(Activation::PAUSE);
+        if !is_command && properties.needs == Needs::Nothing {
+            let is_frozen = self.pressure.is_paused;
             let exposure = Exposure::start(&self.processes, properties.may_be_fatal, is_frozen)?;
             self.exposures.insert(rule.clone(), exposure);
         }
@@ -104,9 +114,6 @@ impl Helper {
         let Some(activation) = self.active.remove(rule) else {
             return self.clocks.check().map(|()| Observed::DONE);
         };
-        if rule == Activation::PAUSE {
-            self.exposures.values().for_each(|exposure| exposure.set_frozen(false));
-        }
         let has_run = self.exposures.remove(rule).is_none_or(Exposure::has_run);
         let observed = activation.fault.get().heal(self, activation.context())?;
         Ok(if has_run {
@@ -181,6 +188,10 @@ impl NodeHost for Helper {
 impl Drop for Helper {
     fn drop(&mut self) {
         self.disk.iter().for_each(|disk| disk.faults.set_released(true));
+        // The clocks of a frozen process cannot always be set back.
+        if self.pressure.is_paused {
+            let _ = self.pause(false);
+        }
         while let Some(rule) = self.active.keys().next().cloned() {
             if let Err(e) = self.end(&rule) {
                 log::warn!("`{rule}` was not undone: {e}");

@@ -14,6 +14,7 @@
 //! disk/         a file system on a loop device, and a FUSE layer above it
 //! clock/        wrong clocks
 //! pressure.rs   limits of CPU time, memory and files (cgroup/, open_files.rs)
+//! freezer.rs    pauses by the cgroup freezer
 //! exposure.rs   whether the node has run during a fault
 //! repeated.rs   a thread that repeats a step
 //! command.rs    programs of the user
@@ -26,6 +27,7 @@ mod command;
 mod disk;
 mod enter;
 mod exposure;
+mod freezer;
 mod helper;
 mod image;
 mod node;

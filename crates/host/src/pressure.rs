@@ -3,15 +3,14 @@
 
 use crate::SEARCHES_MAX;
 use crate::cgroup::{Group, Hierarchy};
+use crate::freezer::{self, Freezer, Pauses};
 use crate::open_files::OpenFiles;
-use crate::repeated::Repeated;
 use raftq_common::clock::now;
-use raftq_common::error::{Context, Error, Result};
+use raftq_common::error::{Error, Result};
 use raftq_common::host_fault::WHOLE;
 use raftq_core::rules::host_faults::Limit;
 use raftq_kernel::family::Family;
 use std::collections::BTreeMap;
-use std::fs;
 use std::time::Duration;
 
 /// The period of a CPU share, in microseconds: the kernel's default.
@@ -22,7 +21,11 @@ pub(crate) struct Pressure {
     /// By the name of their rule, each with the time when it began.
     limits: BTreeMap<String, (Limit, Duration)>,
     /// Dropped before the groups, which it would freeze again.
-    freezing: Option<Repeated>,
+    freezer: Option<Freezer>,
+    /// Whether the node is frozen until that is ended.
+    pub(crate) is_paused: bool,
+    /// Whether it has run during that pause.
+    has_escaped: bool,
     files: Option<OpenFiles>,
     groups: BTreeMap<Hierarchy, Vec<Group>>,
     /// How another program has undone a limit since that was last reported.
@@ -30,13 +33,6 @@ pub(crate) struct Pressure {
     /// The count of OOM kills in these groups when it was last read.
     counted: u64,
     unreported: u64,
-}
-
-/// The regular pauses of one rule.
-struct Pauses {
-    began: Duration,
-    length: Duration,
-    every: Duration,
 }
 
 impl Pressure {
@@ -52,9 +48,20 @@ impl Pressure {
         self.undone.take().map_or(Ok(()), Err)
     }
 
-    /// Applies the limits to a node that has started again.
+    /// Begins, continues or ends a pause. Returns whether it has lasted until now.
+    pub(crate) fn pause(&mut self, is_paused: bool, node: &mut Family) -> Result<bool> {
+        self.verify();
+        let has_escaped = self.has_escaped;
+        self.is_paused = is_paused;
+        let applied = self.apply(node);
+        self.has_escaped = has_escaped && is_paused;
+        applied.map(|()| !has_escaped)
+    }
+
+    /// Applies the limits to a node that has started again. That ends its pause.
     pub(crate) fn restarted(&mut self, node: &mut Family) -> Result<()> {
         self.verify();
+        self.has_escaped |= std::mem::take(&mut self.is_paused);
         self.keep_groups(&[]);
         self.apply(node)
     }
@@ -74,10 +81,13 @@ impl Pressure {
                 Limit::CpuShare(most) => share = share.min(most),
                 Limit::Memory(most) => memory = memory.min(most),
                 Limit::Files(most) => files = files.min(most),
-                Limit::Freeze(length, every) => pauses.push(Pauses { began, length, every }),
+                Limit::Freeze(length, every) => {
+                    pauses.push(Pauses::Regular { began, length, every });
+                }
                 Limit::DiskFull => {}
             }
         }
+        pauses.extend(self.is_paused.then_some(Pauses::Always));
         self.lift_unneeded(&[
             ("cpu", share < u64::MAX),
             ("memory", memory < u64::MAX),
@@ -89,7 +99,7 @@ impl Pressure {
             self.files = None;
         }
         if !pauses.is_empty() {
-            self.freeze(pauses, node)?;
+            self.freezer = Some(Freezer::start(self.groups("freezer", node)?, pauses)?);
         }
         if share < u64::MAX {
             self.groups("cpu", node)?.iter_mut().try_for_each(|group| limit_cpu(group, share))?;
@@ -105,6 +115,7 @@ impl Pressure {
     /// Gives up the groups if another program has changed or removed one.
     fn verify(&mut self) {
         let undone = self.groups.values().flatten().find_map(|group| group.verify().err());
+        self.has_escaped |= self.is_paused && (undone.is_some() || freezer::was_thawed());
         if undone.is_some() || !self.groups.values().flatten().all(Group::exists) {
             self.undone = self.undone.take().or(undone);
             self.keep_groups(&[]);
@@ -123,7 +134,7 @@ impl Pressure {
     }
 
     fn keep_groups(&mut self, kept: &[Hierarchy]) {
-        self.freezing = None;
+        self.freezer = None;
         self.count();
         let removed = self.groups.iter().filter(|(hierarchy, _)| !kept.contains(hierarchy));
         let kills = removed.flat_map(|(_, groups)| groups).map(Group::oom_kills).sum();
@@ -151,41 +162,6 @@ impl Pressure {
         }
         Ok(groups)
     }
-
-    /// By the freezer, since SIGCONT would also end a `pause`.
-    fn freeze(&mut self, pauses: Vec<Pauses>, node: &mut Family) -> Result<()> {
-        let mut switches = Vec::new();
-        for group in self.groups("freezer", node)? {
-            switches.push(if group.is_v2 {
-                (group.borrow("cgroup.freeze")?, ["0", "1"])
-            } else {
-                (group.borrow("freezer.state")?, ["THAWED", "FROZEN"])
-            });
-        }
-        let step = move || -> Result<Duration> {
-            let (is_frozen, lasts) = freezer_state(&pauses, now());
-            // The group of a container ends with it.
-            for (path, states) in switches.iter().filter(|(path, _)| path.exists()) {
-                let written = fs::write(path, states[usize::from(is_frozen)]);
-                written.context(|| format!("cannot set {}", path.display()))?;
-            }
-            Ok(lasts)
-        };
-        self.freezing = Some(Repeated::start(step()?, move || step().ok())?);
-        Ok(())
-    }
-}
-
-/// Whether any rule has a pause at this time, and how long none of them changes.
-fn freezer_state(rules: &[Pauses], time: Duration) -> (bool, Duration) {
-    let (mut is_frozen, mut lasts) = (false, Duration::MAX);
-    for &Pauses { began, length, every } in rules {
-        let phase = time.saturating_sub(began).as_nanos() % every.as_nanos();
-        let phase = Duration::from_nanos(phase as u64);
-        is_frozen |= phase < length;
-        lasts = lasts.min(if phase < length { length } else { every }.saturating_sub(phase));
-    }
-    (is_frozen, lasts)
 }
 
 fn limit_cpu(group: &mut Group, share: u64) -> Result<()> {
@@ -214,22 +190,4 @@ fn limit_memory(group: &mut Group, most: u64) -> Result<()> {
         left += (left / 16).max(256 << 10);
     }
     group.limit(limit, &left.to_string())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_end_of_a_short_pause_does_not_end_a_long_one() {
-        let ms = Duration::from_millis;
-        let rules = [
-            Pauses { began: ms(0), length: ms(500), every: ms(1_000) },
-            Pauses { began: ms(50), length: ms(10), every: ms(100) },
-        ];
-        assert_eq!(
-            [60, 500, 550, 1_000].map(|time| freezer_state(&rules, ms(time))),
-            [(true, ms(90)), (false, ms(50)), (true, ms(10)), (true, ms(50))]
-        );
-    }
 }

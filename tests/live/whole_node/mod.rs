@@ -1,7 +1,7 @@
 //! A fault of a node that raftq did not start reaches all its descendants, and no other process.
 //! `node.py` shows how the processes are related.
 
-mod job;
+mod shell_job;
 
 use raftq_common::clock::wait_for;
 use raftq_common::process::{self, Signal, Stat};

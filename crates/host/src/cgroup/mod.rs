@@ -323,18 +323,6 @@ impl Drop for Group {
     }
 }
 
-/// Does this while the group of a thread is not frozen, and then freezes it again if it was.
-pub(crate) fn thawed(thread: u32, work: impl FnOnce()) {
-    let group = Hierarchy::of("freezer").ok().and_then(|all| all.group_of(thread));
-    let is_set = |path: &PathBuf| fs::read_to_string(path).is_ok_and(|text| text.trim() == "1");
-    let switch = group.map(|group| group.join("cgroup.freeze")).filter(is_set);
-    // An error means that the group has ended.
-    let set = |state| drop(switch.as_ref().map(|path| fs::write(path, state)));
-    set("0");
-    work();
-    set("1");
-}
-
 fn oom_kills(group: &Path, is_v2: bool) -> u64 {
     let file = if is_v2 { "memory.events" } else { "memory.oom_control" };
     let text = fs::read_to_string(group.join(file)).unwrap_or_default();

@@ -249,7 +249,7 @@ impl Tracer {
             // Also one that is paused has to make this step.
             let stop = self.thread(id).stopped.take().filter(|stop| *stop != Stop::Paused);
             let _ = ptrace::resume(id, stop.unwrap_or(Stop::Idle), true);
-            crate::cgroup::thawed(id, || pause(Duration::from_micros(200)));
+            crate::freezer::while_thawed(|| pause(Duration::from_micros(200)));
         }
     }
 

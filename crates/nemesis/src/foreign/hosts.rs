@@ -26,6 +26,9 @@ pub(super) type Finder = Box<dyn Fn() -> Option<Processes> + Send>;
 #[derive(Default)]
 pub(super) struct Hosts(Mutex<BTreeMap<usize, Followed>>);
 
+/// A node whose helper has its processes.
+pub(super) struct Adopted(Arc<Mutex<NodeHost>>);
+
 struct Followed {
     host: Arc<Mutex<NodeHost>>,
     /// The thread ends when the sender is dropped.
@@ -38,6 +41,7 @@ struct NodeHost {
     processes: Vec<ProcessId>,
     /// The faults in force, except commands: those are not repeated.
     active: BTreeMap<String, Active>,
+    is_frozen: bool,
 }
 
 #[derive(Default)]
@@ -49,29 +53,25 @@ struct Active {
 }
 
 impl Hosts {
-    /// Begins a fault on these processes of the node with this index and name.
-    pub(super) fn inject(
+    /// Passes these processes to the helper of the node with this index and name. The first call
+    /// starts that helper.
+    pub(super) fn adopt(
         &self,
         (node, name): (usize, &str),
         found: &Processes,
         find: Finder,
-        fault: &Activation,
-    ) -> Acted {
+    ) -> Result<Adopted, String> {
         let host = match lock(&self.0).entry(node) {
             Entry::Occupied(known) => Arc::clone(&known.get().host),
             Entry::Vacant(place) => {
                 Arc::clone(&place.insert(Followed::start(name, found.listeners[0].pid, find)?).host)
             }
         };
-        let mut host = lock(&host);
-        host.follow();
-        host.adopt(found)?;
-        let observed = host.ask(&Request::Inject(fault.clone()))?;
-        if !matches!(fault.fault, HostFault::Command(_)) {
-            let may_be_fatal = fault.fault.get().properties().may_be_fatal;
-            host.active.insert(fault.rule.clone(), Active { may_be_fatal, ..Active::default() });
-        }
-        Ok(observed)
+        let mut locked = lock(&host);
+        locked.follow();
+        locked.adopt(found)?;
+        drop(locked);
+        Ok(Adopted(host))
     }
 
     /// Ends the fault of a rule. The remark also says what has become of it at restarts.
@@ -98,9 +98,18 @@ impl Hosts {
         self.of(node).inspect(|host| lock(host).follow());
     }
 
-    /// Whether the fault of this rule is in force.
-    pub(super) fn has(&self, node: usize, rule: &str) -> bool {
-        self.of(node).is_some_and(|host| lock(&host).active.contains_key(rule))
+    /// Whether the pause of a frozen node has lasted. `None` if the node is not frozen.
+    pub(super) fn check_frozen(&self, node: usize) -> Option<Acted> {
+        let host = self.of(node)?;
+        let mut host = lock(&host);
+        host.is_frozen.then(|| host.ask(&Request::CheckFrozen))
+    }
+
+    /// The same, and ends that pause.
+    pub(super) fn thaw(&self, node: usize) -> Option<Acted> {
+        let host = self.of(node)?;
+        let mut host = lock(&host);
+        std::mem::take(&mut host.is_frozen).then(|| host.ask(&Request::Thaw))
     }
 
     /// Whether a fault is in force that may end the node.
@@ -118,12 +127,34 @@ impl Hosts {
     }
 }
 
+impl Adopted {
+    /// Begins a fault.
+    pub(super) fn inject(&self, fault: &Activation) -> Acted {
+        let mut host = lock(&self.0);
+        let observed = host.ask(&Request::Inject(fault.clone()))?;
+        if !matches!(fault.fault, HostFault::Command(_)) {
+            let may_be_fatal = fault.fault.get().properties().may_be_fatal;
+            host.active.insert(fault.rule.clone(), Active { may_be_fatal, ..Active::default() });
+        }
+        Ok(observed)
+    }
+
+    /// Pauses the node with the cgroup freezer.
+    pub(super) fn freeze(&self) -> Result<(), String> {
+        let mut host = lock(&self.0);
+        host.ask(&Request::Freeze)?;
+        host.is_frozen = true;
+        Ok(())
+    }
+}
+
 impl Followed {
     fn start(name: &str, pid: u32, find: Finder) -> Result<Self, String> {
         let net = format!("/proc/{pid}/ns/net");
         let helper = Helper::start(name, Path::new(""), Path::new(&net), Holds::default());
         let helper = helper.map_err(|e| e.to_string())?;
-        let host = NodeHost { helper, find, processes: Vec::new(), active: BTreeMap::new() };
+        let (processes, active) = (Vec::new(), BTreeMap::new());
+        let host = NodeHost { helper, find, processes, active, is_frozen: false };
         let (host, (ending, ended)) = (Arc::new(Mutex::new(host)), bounded(0));
         let followed = Arc::clone(&host);
         let thread = std::thread::Builder::new().name("raftq-restarts".into()).spawn(move || {

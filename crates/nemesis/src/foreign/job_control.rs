@@ -3,7 +3,7 @@
 //! Such a shell takes a job that stops for one that has ended, and runs its next command, which may
 //! end the node or delete its data. So such a node is frozen in a cgroup, which no parent notices.
 
-use raftq_common::process::{self, Stat};
+use raftq_common::process::{self, Signal, Stat};
 use std::fs;
 
 const SHELLS: [&str; 12] =
@@ -20,9 +20,15 @@ pub(super) fn shell_of(pids: &[u32]) -> Option<u32> {
         let job = process::lineage(*pid).filter_map(Stat::of).find(|it| it.parent == parent)?;
         let above = Stat::of(parent)?;
         let is_job = job.group != above.group && job.session == above.session;
-        (is_job && runs_one_of(parent, &SHELLS) && !pids.contains(&parent)).then_some(parent)
+        let would_see = (is_job && has_job_control(parent)) || process::waits_for_stop(parent);
+        (would_see && !pids.contains(&parent)).then_some(parent)
     };
     pids.iter().find_map(shell)
+}
+
+/// A shell of any name has to handle SIGTTOU, or it could not take its terminal back from a job.
+fn has_job_control(pid: u32) -> bool {
+    runs_one_of(pid, &SHELLS) || process::handles(pid, Signal::TTOU)
 }
 
 fn runs_one_of(pid: u32, programs: &[&str]) -> bool {
@@ -36,29 +42,47 @@ fn runs_one_of(pid: u32, programs: &[&str]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use raftq_common::process::Signal;
+    use raftq_common::clock::wait_for;
     use std::io::{BufRead as _, BufReader};
     use std::process::{Command, Stdio};
+    use std::time::Duration;
 
-    /// Whether the shell that runs this script would see `JOB` stop.
-    fn sees_stop(script: &str) -> bool {
-        let script = script.replace("JOB", "sh -c 'echo $$; exec sleep 60'") + "; exit";
-        let mut bash = Command::new("bash");
-        bash.args(["-c", &script]).stdout(Stdio::piped()).stderr(Stdio::null());
-        let mut shell = bash.spawn().expect("it starts");
-        let mut lines = BufReader::new(shell.stdout.take().expect("its output")).lines();
+    const JOB: &str = "sh -c 'echo $$; exec sleep 60'";
+
+    /// Whether the program that runs this script would see its child stop.
+    fn sees_stop(program: &str, script: &str) -> bool {
+        let mut command = Command::new(program);
+        command.args(["-c", script]).stdout(Stdio::piped()).stderr(Stdio::null());
+        let mut parent = command.spawn().expect("it starts");
+        let mut lines = BufReader::new(parent.stdout.take().expect("its output")).lines();
         let job = lines.next().expect("a line").expect("text").parse().expect("a pid");
+        let waits = || process::read(parent.id(), "wchan").filter(|place| place.contains("wait"));
+        wait_for("its wait", Duration::from_secs(60), Duration::from_millis(1), waits).expect("so");
         let found = shell_of(&[job]);
         process::send(&process::open(job).expect("it lives"), Signal::KILL).expect("a signal");
-        shell.wait().expect("it ends");
-        found == Some(shell.id())
+        parent.wait().expect("it ends");
+        found == Some(parent.id())
     }
 
     #[test]
     fn only_a_shell_with_job_control_would_see_a_pause() {
-        assert!(sees_stop("set -m; JOB") && sees_stop("set -m; JOB & wait"));
+        let sees = |script: &str| sees_stop("bash", &(script.replace("JOB", JOB) + "; exit"));
+        assert!(sees("set -m; JOB") && sees("set -m; JOB & wait"));
         for script in ["JOB", "JOB & wait", "setsid -w JOB", "set -m; timeout 60 JOB"] {
-            assert!(!sees_stop(script), "{script}");
+            assert!(!sees(script), "{script}");
         }
+    }
+
+    #[test]
+    fn a_shell_of_another_name_shows_by_what_it_does() {
+        let sees = |before: &str, wait: &str| {
+            let start = format!("subprocess.Popen(shlex.split({JOB:?}), preexec_fn=os.setpgrp)");
+            let script = format!("import os, shlex, signal, subprocess\n{before}\njob = {start}\n");
+            sees_stop("python3", &(script + wait))
+        };
+        assert!(!sees("", "job.wait()"));
+        assert!(sees("signal.signal(signal.SIGTTOU, signal.SIG_IGN)", "job.wait()"));
+        assert!(sees("", "os.waitpid(job.pid, os.WUNTRACED)"));
+        assert!(sees("", "os.waitid(os.P_ALL, 0, os.WEXITED | os.WSTOPPED)"));
     }
 }

@@ -23,7 +23,7 @@ mod supervisors;
 mod units;
 
 use super::permission::{Claim, Permission};
-use hosts::Hosts;
+use hosts::{Adopted, Hosts};
 use raftq_attach::attached::Attached;
 use raftq_common::clock;
 use raftq_controller::job::Done;
@@ -222,9 +222,9 @@ impl Foreign {
                     None => self.pause(claim, &site, &paused, node).map(Observed::Done),
                 }
             }
-            NodeAction::CheckPause => {
+            NodeAction::CheckPause => self.hosts.check_frozen(node).unwrap_or_else(|| {
                 Ok(paused.interruption(node).map_or(Observed::DONE, Observed::Missed))
-            }
+            }),
             NodeAction::Resume => self.resume(&paused, node),
             NodeAction::Inject(fault) => self.inject(&site, node, fault),
             NodeAction::End(rule) => self.heal(&site, node, rule),
@@ -242,7 +242,7 @@ impl Foreign {
         let (handle, verb) = (handle(site, node)?, if is_kill { "kill" } else { "stop" });
         if handle.is_some() {
             // A runtime may wait for a frozen process.
-            self.thaw(node)?;
+            self.hosts.thaw(node).transpose()?;
         }
         if !is_kill && keeps_down && handle.is_some() {
             // A paused process would not handle the signal of its runtime.
@@ -267,7 +267,7 @@ impl Foreign {
         handle.iter().try_for_each(|it| self.stopped.expect(node, it, Cause::Signal, verb))?;
         let mut signals = self.signals(paused, node, &site.processes(node)?);
         signals.send(if is_kill { Signal::KILL } else { Signal::TERM })?;
-        self.thaw(node)?;
+        self.hosts.thaw(node).transpose()?;
         let remark = signals.await_end(is_kill)?;
         let Some(Handle::Unit(unit)) = handle else { return Ok(remark) };
         let hint = format!("unless systemd restarts it, run `sudo systemctl start {unit}`");
@@ -303,12 +303,16 @@ impl Foreign {
         if !is_command && fault.fault.get().properties().may_be_fatal {
             self.expect_exit(site, node)?;
         }
+        self.adopt(site, node, &processes)?.inject(fault)
+    }
+
+    fn adopt(&self, site: &Site, node: usize, processes: &Processes) -> Result<Adopted, String> {
         let latest = Arc::clone(&self.site);
         let find = move || {
             let site = lock(&latest).clone();
             site.and_then(|(site, _)| site.processes(node).ok())
         };
-        self.hosts.inject((node, &site.nodes[node].name), &processes, Box::new(find), fault)
+        self.hosts.adopt((node, &site.nodes[node].name), processes, Box::new(find))
     }
 
     /// A runtime may give up on a node that a fault of its host ends again and again.
@@ -340,23 +344,15 @@ impl Foreign {
         let listeners = lock(&self.paused).remove(&node);
         let is_gone = listeners.is_some_and(|all| all.iter().all(|one| one.pid().is_none()));
         let missed = is_gone.then(|| ENDED_EARLY.into()).or_else(|| paused.interruption(node));
-        let observed = match self.thaw(node)? {
+        let observed = match self.hosts.thaw(node).transpose()? {
             Some(observed) => observed,
             None => Observed::Done(resume(paused, node)?),
         };
         Ok(missed.map_or(observed, Observed::Missed))
     }
 
-    /// Ends the pause of a shell's job. `None` if the node has no such pause.
-    fn thaw(&self, node: usize) -> Result<Option<Observed>, String> {
-        self.hosts
-            .has(node, Activation::PAUSE)
-            .then(|| self.hosts.end(node, Activation::PAUSE))
-            .transpose()
-    }
-
     fn pause(&self, claim: Claim, site: &Site, paused: &Paused, node: usize) -> Done {
-        if paused.has(node) || self.hosts.has(node, Activation::PAUSE) {
+        if paused.has(node) || self.hosts.check_frozen(node).is_some() {
             return Ok(Some("it was already paused".into()));
         }
         let processes = site.processes(node)?;
@@ -364,9 +360,9 @@ impl Foreign {
             return Err(format!("process {} had been stopped by another program", one.pid));
         }
         let pids: Vec<_> = processes.listeners.iter().map(|one| one.pid).collect();
-        let freeze = |shell| (shell, self.inject(site, node, &Activation::pause()));
+        let freeze = |shell| (shell, self.adopt(site, node, &processes).and_then(|it| it.freeze()));
         match job_control::shell_of(&pids).map(freeze) {
-            Some((_, Ok(_))) => {}
+            Some((_, Ok(()))) => {}
             Some((shell, Err(why))) if !claim.is_disposable() => {
                 return Err(format!(
                     "it cannot be frozen ({why}), and after SIGSTOP its shell (process {shell}) \

@@ -19,17 +19,6 @@ pub struct Activation {
 }
 
 impl Activation {
-    /// The `rule` of [`Activation::pause`]. No rule has an empty name.
-    pub const PAUSE: &str = "";
-
-    /// A pause by the freezer, which lasts until it is ended.
-    #[must_use]
-    pub fn pause() -> Self {
-        let year = std::time::Duration::from_secs(365 * 86_400);
-        let fault = HostFault::Cpu(super::cpu::Cpu::Pauses(year, 2 * year));
-        Self { rule: Self::PAUSE.into(), fault, seed: 0, optional: false }
-    }
-
     /// What the fault gets to know about it.
     #[must_use]
     pub fn context(&self) -> Context<'_> {
@@ -57,6 +46,12 @@ pub enum Request {
     /// For a rule that has ended, it fails if a wait was left uncorrected since then: the monotonic
     /// clock stays wrong.
     End(String),
+    /// Pause the node with the cgroup freezer.
+    Freeze,
+    /// The response says whether that pause has lasted so far.
+    CheckFrozen,
+    /// End that pause. The response says whether it has lasted.
+    Thaw,
     /// Write all that is on the disk through, as `sync` does.
     Sync,
 }

@@ -114,6 +114,36 @@ fn a_frozen_node_gets_the_signal_that_ends_it() {
 }
 
 #[test]
+fn a_pause_that_another_program_ends_is_missed() {
+    let job = Job::start();
+    let mut raftq = job.pause("kill");
+    let groups = process::read(job.pid().expect("it runs"), "cgroup").expect("its groups");
+    let group = groups.lines().find_map(|line| line.strip_prefix("0::")).expect("version 2");
+    let mounts = fs::read_to_string("/proc/self/mounts").expect("the mounts");
+    let mount = mounts.lines().find(|line| line.contains(" cgroup2 ")).expect("version 2");
+    let root = mount.split(' ').nth(1).expect("its mount point");
+    fs::write(format!("{root}{group}/cgroup.freeze"), "0").expect("it thaws");
+    let line = switch(&mut raftq, "pause", "off", 1);
+    assert!(line.contains("the pause ended early"), "{line}");
+    raftq.interrupt();
+    job.must_go_on_unnoticed();
+}
+
+#[test]
+fn the_end_of_regular_pauses_does_not_end_its_pause() {
+    let job = Job::start();
+    let mut raftq = job.pause("{ cpu: { pause: 10ms, every: 20ms } }");
+    switch(&mut raftq, "other", "on", 0);
+    let ticks = job.read("ticks");
+    switch(&mut raftq, "other", "off", 1);
+    assert!(job.is_frozen() && job.read("ticks") == ticks);
+    let line = switch(&mut raftq, "pause", "off", 1);
+    assert!(line.ends_with("resumed"), "{line}");
+    raftq.interrupt();
+    job.must_go_on_unnoticed();
+}
+
+#[test]
 fn a_wrong_clock_misses_a_frozen_node() {
     let job = Job::start();
     let mut raftq = job.pause("{ clock: { jump: +1h } }");
