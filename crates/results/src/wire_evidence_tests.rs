@@ -15,6 +15,7 @@ use raftq_core::observe::{Coverage, Event, Observer, Seen};
 use raftq_core::packet::NodeId;
 use raftq_core::wire::{Guarantees, Kind, Quirks};
 use raftq_testkit_core::raft::{Bug, Dice, Truth, World};
+use std::collections::HashMap;
 use std::time::Duration;
 
 const STEPS: u32 = 1_200;
@@ -34,8 +35,9 @@ const BUGS: [Bug; 10] = [
 
 /// Seeds that have shown defects, and that the sample does not reach.
 const KEPT: &[u64] = &[
-    1_068, 1_234, 1_658, 2_594, 2_924, 5_290, 5_368, 5_746, 5_751, 12_979, 13_479, 19_989, 25_713,
-    27_770, 30_990, 31_167, 32_955, 38_351, 38_529, 54_475, 54_527, 56_374, 57_839, 58_397, 75_521,
+    226, 366, 1_068, 1_234, 1_658, 2_594, 2_924, 5_290, 5_368, 5_746, 5_751, 10_250, 12_979,
+    13_479, 19_989, 20_196, 25_713, 27_770, 30_298, 30_990, 31_167, 32_955, 38_351, 38_529, 40_840,
+    50_529, 54_475, 54_527, 56_374, 57_839, 58_397, 75_521,
 ];
 
 /// At least so many seeds.
@@ -94,6 +96,24 @@ impl Removal {
     }
 }
 
+/// What a description takes for the index of an acknowledgement, instead of the match index.
+#[derive(Clone, Copy, Debug)]
+enum Misreading {
+    AsLastIndex,
+    Term,
+    Constant,
+    /// The number of the message.
+    Counter,
+    /// The commit index of the follower.
+    Commit,
+    Before,
+}
+
+impl Misreading {
+    const ALL: [Self; 6] =
+        [Self::AsLastIndex, Self::Term, Self::Constant, Self::Counter, Self::Commit, Self::Before];
+}
+
 impl Run {
     fn generate(seed: u64, bug: Option<Bug>) -> (Self, Truth) {
         let (world, quirks) = World::generated(seed, bug);
@@ -127,6 +147,43 @@ impl Run {
             _ => {}
         }
         run
+    }
+
+    fn misread(&self, misreading: Misreading) -> Self {
+        let (mut run, mut commits) = (self.clone(), HashMap::new());
+        for (number, event) in (1..).zip(&mut run.events) {
+            let Event::Seen(Seen { from, to, message, .. }) = event else { continue };
+            if let Some(commit) = message.commit.filter(|_| message.kind.is_leaders()) {
+                commits.insert(*to, commit);
+            }
+            if message.kind == Kind::AppendResponse && message.granted == Some(true) {
+                message.index = message.index.and_then(|index| match misreading {
+                    Misreading::AsLastIndex => Some(index),
+                    Misreading::Term => message.term,
+                    Misreading::Constant => Some(1),
+                    Misreading::Counter => Some(number),
+                    Misreading::Commit => Some(commits.get(from).map_or(0, |it| index.min(*it))),
+                    Misreading::Before => Some(index.saturating_sub(1)),
+                });
+            }
+        }
+        if matches!(misreading, Misreading::AsLastIndex) {
+            let guarantees = &mut run.quirks.guarantees;
+            (guarantees.index_is_match, guarantees.index_is_last) = (false, true);
+            guarantees.index_limits_commit = true;
+        }
+        run
+    }
+
+    /// Whether it is no pass, or names what it could not judge of the first alarm of the `whole`.
+    fn admits_loss_of(&self, whole: &Self) -> bool {
+        let ((all, _), (rest, code)) = (whole.judge(), self.judge());
+        let invariant = all.alarms[0].invariant as usize;
+        let [before, after] = [&all, &rest].map(|wire| wire.invariants[invariant].counts);
+        code != HOLDS
+            || after.verdict() == CheckVerdict::NotMade
+            || after.unjudged() > before.unjudged()
+            || self.doubts_evidence_of(whole)
     }
 
     fn with_only(&self, mut is_kept: impl FnMut(&str) -> bool) -> Self {
@@ -252,14 +309,9 @@ fn generated_evidence_that_is_removed_from_a_violation_is_missed() {
         let ((whole, _), removal) = (run.judge(), Removal::draw(dice));
         let Some(alarm) = whole.alarms.first() else { continue };
         let reduced = run.without(removal, dice).recorded();
-        let (rest, code) = reduced.judge();
-        let [before, after] =
-            [&whole, &rest].map(|wire| wire.invariants[alarm.invariant as usize].counts);
-        let is_named = after.verdict() == CheckVerdict::NotMade
-            || after.unjudged() > before.unjudged()
-            || reduced.doubts_evidence_of(&run);
-        assert!(code != HOLDS || is_named, "seed {seed}: {removal:?} hides {alarm:?}: {after}");
-        hidden += u32::from(after.violated == 0);
+        assert!(reduced.admits_loss_of(&run), "seed {seed}: {removal:?} hides {alarm:?}");
+        let (rest, _) = reduced.judge();
+        hidden += u32::from(rest.invariants[alarm.invariant as usize].counts.violated == 0);
     }
     assert!(hidden > 5, "{hidden}");
 }
@@ -276,6 +328,27 @@ fn generated_evidence_or_a_guarantee_that_is_removed_creates_no_alarm() {
         let (outcome, code) = run.judge();
         assert_ne!(code, VIOLATED, "seed {seed}: {:?}: {}", run.quirks, outcome.text());
     }
+}
+
+#[test]
+fn generated_evidence_with_a_misread_index_creates_no_alarm_and_hides_none() {
+    let has_match_index = |seed: &u64| {
+        let quirks = World::generated(*seed, None).1;
+        quirks.is_described && quirks.guarantees.index_is_match
+    };
+    let mut violated = 0;
+    for seed in seeds(200).filter(has_match_index) {
+        let [correct, wrong] = [None, bug(seed, &BUGS)].map(|bug| Run::generate(seed, bug).0);
+        let alarm = wrong.judge().0.alarms.into_iter().next();
+        for misreading in Misreading::ALL {
+            let (outcome, code) = correct.misread(misreading).judge();
+            assert_ne!(code, VIOLATED, "seed {seed}: {misreading:?}: {}", outcome.text());
+            let is_hidden = alarm.is_some() && !wrong.misread(misreading).admits_loss_of(&wrong);
+            assert!(!is_hidden, "seed {seed}: {misreading:?} hides {alarm:?}");
+        }
+        violated += u32::from(alarm.is_some());
+    }
+    assert!(violated > 5, "{violated}");
 }
 
 #[test]

@@ -61,6 +61,17 @@ pub(super) struct Alarms {
     pub(super) quirks: Quirks,
     /// The restarts that excuse a group in memory.
     pub(super) losses: Losses,
+    /// Whether an acknowledgement has had a `last_index` that cannot be a match index.
+    pub(super) has_log_ends: bool,
+}
+
+impl Context<'_> {
+    /// Whether a description may have a match index as its `last_index`. A correct node then sends
+    /// the same bytes as one that truncates its log after each append.
+    pub(super) const fn may_take_match_for_end(&self) -> bool {
+        let Quirks { is_described, guarantees, .. } = self.quirks;
+        is_described && guarantees.index_is_last && !self.alarms.has_log_ends
+    }
 }
 
 impl Alarms {

@@ -187,7 +187,8 @@ impl Deposed {
                 // Terms only rise, so a rejection in a later term covers this append, too.
                 Some(false) if alone || term > late.term => AppendResult::Rejected(keep.arc()),
                 Some(true) if alone && term == late.term => {
-                    AppendResult::Accepted(keep.arc(), last)
+                    let is_unsure = context.may_take_match_for_end() && last == Some(late.end());
+                    AppendResult::Accepted(keep.arc(), last.filter(|_| !is_unsure))
                 }
                 _ => AppendResult::Unclear,
             };

@@ -127,6 +127,11 @@ impl Logs {
         let message = &keep.seen.message;
         let entries = keep.seen.entries.iter().map(|entry| (entry.at, Some(entry.hash)));
         let stated = message.previous.into_iter().map(|at| (at, None)).chain(entries);
+        if context.quirks.is_described && keep.seen.entries.len() < message.entries as usize {
+            for invariant in OF_ENTRIES {
+                context.alarms.record(invariant, Outcome::Unknown);
+            }
+        }
         let mut end = 0;
         for (at, hash) in stated {
             end = end.max(at.index);

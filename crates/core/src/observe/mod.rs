@@ -359,7 +359,7 @@ impl Observer {
             Invariant::KeepsEntries
             | Invariant::VotesUpToDate
             | Invariant::AcceptsMatch
-            | Invariant::MajorityCommits => (Outcome::Missing, self.conformance.unpaired()),
+            | Invariant::MajorityCommits => (Outcome::Missing, self.conformance.unread_promises()),
             Invariant::ElectionSafety | Invariant::OneVote => (
                 Outcome::Missing,
                 self.members.namesakes().map(|_| "two nodes have the same `from`"),

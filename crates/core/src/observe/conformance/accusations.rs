@@ -23,6 +23,13 @@ const ACCEPTED_MIN: i64 = 5;
 /// believed about their index.
 const MATCHED_MIN: u8 = 5;
 
+/// They have so many different indexes. A constant or a term is such an end once, at each follower.
+const RISES_MIN: u8 = 4;
+
+/// An index that acknowledges only committed entries so many times as often as it acknowledges new
+/// ones, although there were some, is another field.
+const STALE_MAX: i64 = 20;
+
 const MEMBERS: &str = "violated, unless members were removed, which a description does not show; \
                        see the warning, and use `raftq run`";
 const VOTES: &str = "violated, unless `granted` of `vote_answer` is wrong; see the warning";
@@ -35,6 +42,14 @@ struct Accusation {
     charge: Charge,
     /// Whether no message is missing before it, so that a later gap does not excuse it.
     is_confirmed: bool,
+}
+
+/// The responses with an index that only a match index explains.
+#[derive(Clone, Copy, Debug, Default)]
+struct Matches {
+    count: u8,
+    rises: u8,
+    highest: u64,
 }
 
 #[derive(Debug, Default)]
@@ -60,8 +75,10 @@ pub(super) struct Accusations {
     has_refusals: bool,
     /// By how many the accepted appends outnumber the refused ones.
     accepted: i64,
-    /// How many responses had an index that only a match index explains.
-    matched: u8,
+    /// For each kind of response, because a description has a path for each.
+    matches: [Matches; Kind::ALL.len()],
+    /// The indexes that were stale, less [`STALE_MAX`] for each one that was new.
+    stale: i64,
     /// By how many the acknowledgements of unknown entries outnumber the others.
     pub(super) unsure: i64,
 }
@@ -82,15 +99,31 @@ impl Accusations {
         self.has_entries |= message.entries > 0 && message.previous.is_some();
     }
 
-    /// Counts a response if it `is_match`. Returns whether indexes are known to be match indexes.
-    pub(super) fn note_index(&mut self, is_match: bool) -> bool {
-        self.matched = self.matched.saturating_add(is_match.into());
-        self.matched >= MATCHED_MIN
+    /// Counts a response if it has a `matched` index. Returns whether the indexes of its kind are
+    /// known to be match indexes.
+    pub(super) fn note_index(&mut self, kind: Kind, matched: Option<u64>) -> bool {
+        let Matches { count, rises, highest } = &mut self.matches[kind as usize];
+        if let Some(index) = matched {
+            *count = count.saturating_add(1);
+            *rises = rises.saturating_add((index > *highest).into());
+            *highest = index.max(*highest);
+        }
+        *count >= MATCHED_MIN && *rises >= RISES_MIN
+    }
+
+    /// Counts an index that a follower sends while it has entries that are not committed.
+    pub(super) const fn note_progress(&mut self, is_new: bool) {
+        self.stale = self.stale.saturating_add(if is_new { -STALE_MAX } else { 1 });
+    }
+
+    /// Whether the indexes follow the commits, instead of coming before them.
+    pub(super) const fn has_stale_indexes(&self) -> bool {
+        self.stale > STALE_MAX
     }
 
     /// Whether a response has had a match index.
-    pub(super) const fn has_indexes(&self) -> bool {
-        self.matched > 0
+    pub(super) fn has_indexes(&self) -> bool {
+        self.matches.iter().any(|matches| matches.count > 0)
     }
 
     pub(super) const fn has_marks(&self) -> bool {

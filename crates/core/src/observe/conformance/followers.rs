@@ -21,7 +21,10 @@ pub(super) fn response(cluster: &mut Cluster, sent: &Sent, judge: &mut Judge<'_,
         None => guarantees.index_is_last && guarantees.refusal_has_last_index,
     };
     if let Some(last) = message.index.filter(|_| is_last) {
-        judge.check(cluster, Act::ShowsEnd(last));
+        let accepts = message.granted == Some(true);
+        judge.context.alarms.has_log_ends |= accepts && is_no_match(cluster, sent, last, judge);
+        let may_be_match = accepts && judge.context.may_take_match_for_end();
+        judge.check(cluster, Act::ShowsEnd { last, may_be_match });
     } else if is_last && message.kind == Kind::AppendResponse {
         judge.require(Invariant::KeepsEntries);
     }
@@ -42,9 +45,15 @@ pub(super) fn response(cluster: &mut Cluster, sent: &Sent, judge: &mut Judge<'_,
     // Some respond to an append that is behind their commit index with that index.
     let is_beyond = matched.is_some_and(|index| index > delivered);
     let is_trusted = !quirks.is_described || {
-        let is_new = matched > cluster.leaders().map(|(_, leader)| leader.commit).max();
+        let commit = cluster.leaders().map(|(_, leader)| leader.commit).max();
+        let is_new = matched > commit;
+        if matched > Some(0) && Some(delivered) > commit {
+            judge.accusations.note_progress(is_new);
+        }
         cluster.has_other_indexes |= is_beyond && is_new;
-        judge.accusations.note_index(is_new && matched == Some(delivered))
+        judge
+            .accusations
+            .note_index(message.kind, matched.filter(|index| is_new && *index == delivered))
             && !cluster.has_other_indexes
     };
     let has_no_entries =
@@ -77,6 +86,9 @@ pub(super) fn response(cluster: &mut Cluster, sent: &Sent, judge: &mut Judge<'_,
     } else if message.granted.is_none() && !has_no_entries {
         judge.require(Invariant::AcceptsLeader);
         judge.require(Invariant::KeepsEntries);
+    } else if message.granted == Some(true) && !is_trusted {
+        // The index 0 may be another field.
+        judge.require(Invariant::AcceptsLeader);
     }
     if has_no_entries {
         return Credit::None;
@@ -87,6 +99,21 @@ pub(super) fn response(cluster: &mut Cluster, sent: &Sent, judge: &mut Judge<'_,
     let most = requests.iter().map(|it| it.end.unwrap_or(u64::MAX)).max();
     let matched = matched.filter(|_| is_trusted);
     Credit::Copy { term, index: [matched, most].into_iter().flatten().fold(delivered, u64::min) }
+}
+
+/// Whether the index of an acknowledgement cannot say how far its sender's log matches: it is
+/// before the end of its append, or beyond all that the leader has sent.
+fn is_no_match(cluster: &Cluster, sent: &Sent, index: u64, judge: &Judge<'_, '_>) -> bool {
+    let is_before = |request: &Request| has_content(request) && request.end > Some(index);
+    let is_earlier = !judge.requests.is_empty() && judge.requests.iter().all(is_before);
+    let delivered = cluster.leaders().filter_map(|(term, leader)| {
+        let end = leader.followers.get(&sent.from).filter(|_| Some(term) == sent.term)?.end;
+        // Some send the next index.
+        Some(end.saturating_add(1))
+    });
+    // Some respond to an append that is behind their commit index with that index.
+    let is_new = cluster.leaders().all(|(_, leader)| leader.commit < index);
+    (is_earlier && index > 0) || (is_new && delivered.max().is_some_and(|end| end < index))
 }
 
 /// The end of its sender's log that an acknowledgement shows, once the leader of a term has moved

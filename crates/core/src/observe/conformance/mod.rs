@@ -54,6 +54,7 @@ const WITHHELD_MAX: usize = 4_096;
 /// How long after a gap the terms that are seen may have begun before its end.
 const SETTLING: Nanos = Nanos::from_secs(1);
 
+const STALE: &str = "the indexes of `append_answer` name only committed entries; check their path";
 const UNPAIRED: &str = "after an append without a response, later responses may belong to any \
                         append: add `id` or `match_index` to the description";
 
@@ -188,12 +189,13 @@ impl Conformance {
     }
 
     /// Why what followers have acknowledged was checked only in part.
-    pub(super) fn unpaired(&self) -> Option<&'static str> {
-        self.requests.is_out_of_step().then_some(UNPAIRED)
+    pub(super) fn unread_promises(&self) -> Option<&'static str> {
+        let stale = self.accusations.has_stale_indexes().then_some(STALE);
+        self.requests.is_out_of_step().then_some(UNPAIRED).or(stale)
     }
 
     /// Whether most responses do not show what they acknowledge.
-    pub(super) const fn misses_promises(&self) -> bool {
+    pub(super) fn misses_promises(&self) -> bool {
         self.accusations.unsure > 0 && !self.accusations.has_indexes()
     }
 

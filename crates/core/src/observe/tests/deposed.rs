@@ -55,17 +55,18 @@ fn its_successors_commit_index_shows_it_on_an_old_connection() {
 
 #[test]
 fn only_the_last_index_shows_what_a_described_follower_may_commit() {
-    let state = |has_last_index, index| {
-        let late = format!("{DEPOSED}n1>n2 append 3 at 0/0 + 1/3 commit 2\nn2>n1 took 3 {index}");
+    let state = |has_last_index, [first, index]: [u64; 2]| {
+        let deposed = DEPOSED.replace("took 3 1", &format!("took 3 {first}"));
+        let late = format!("{deposed}n1>n2 append 3 at 0/0 + 1/3 commit 2\nn2>n1 took 3 {index}");
         let quirks = super::described_quirks(has_last_index);
         completeness(&watch_with(&late, quirks)).expect("a state")
     };
-    assert_eq!(state(true, 9), InvariantState::Violated(1));
-    assert!(matches!(state(true, 1), InvariantState::Holds(_)));
-    for index in [1, 9] {
-        assert!(
-            matches!(state(false, index), InvariantState::Open(why) if why.contains("last_index"))
-        );
+    assert_eq!(state(true, [1, 9]), InvariantState::Violated(1));
+    assert!(matches!(state(true, [9, 1]), InvariantState::Holds(_)));
+    // In the last case, no response has shown more than a match index would.
+    for (has_last_index, indexes) in [(false, [1, 1]), (false, [1, 9]), (true, [1, 1])] {
+        let state = state(has_last_index, indexes);
+        assert!(matches!(state, InvariantState::Open(why) if why.contains("last_index")));
     }
 }
 

@@ -148,6 +148,8 @@ pub(super) struct Entries {
     pub(super) size: Option<Expression>,
     pub(super) count: Option<Expression>,
     pub(super) term: Option<Field>,
+    /// Whether `term` is the path of their message's term.
+    pub(super) has_term_of_message: bool,
     pub(super) index: Option<Field>,
     pub(super) hash: Vec<(Path, Shape)>,
     /// With the shape of an entry.
@@ -172,7 +174,7 @@ struct Cursor<'a> {
     before: Option<i64>,
     /// What the entries so far have left of [`Data`].
     data: &'a [u8],
-    /// Whether `term` gives the term of these entries. It may be the path of their message's term.
+    /// Whether `term` gives the term of these entries.
     has_term: bool,
 }
 
@@ -258,12 +260,8 @@ impl<'a> Reading<'_, 'a> {
         }
         if let Some(entries) = &mapping.entries {
             // A leader also sends entries of earlier terms, but none after one of its own.
-            let has_term = message.previous.is_none_or(|it| Some(it.term) == message.term)
-                || !entries
-                    .term
-                    .iter()
-                    .zip(&mapping.term)
-                    .any(|(own, it)| own.how.overlaps(&it.how));
+            let has_term = !entries.has_term_of_message
+                || message.previous.is_none_or(|it| Some(it.term) == message.term);
             let mut cursor = Cursor { before, data: self.data(entries)?, has_term };
             self.all_entries(entries, message, &mut cursor)?;
             if !cursor.data.is_empty() && !self.is_cut {

@@ -14,6 +14,8 @@ const SNAPSHOTS_MAX: u32 = 3;
 
 const UNPAIRED: &str = "violated, unless a response acknowledged less than it seems to; see the \
                         warning, and check that the description has `id` or `match_index`";
+const MATCH_INDEX: &str = "violated, unless `last_index` says how far the log matches, as it has in \
+                           all responses; see the warning, and then write `match_index`";
 const UNORDERED: &str = "violated, unless the node refused an older append; see the warning";
 const REPAIRED: &str = "violated, unless the leader sent those entries again for another reason; \
                         see the warning, and what the node logged at its restart";
@@ -79,9 +81,14 @@ pub(super) fn keeps_entries(facts: &Facts<'_>, act: Act<'_>) -> Judgement {
             goes_back(facts, term, index, refusal, repair)
         }
         Act::Fetches(last) => shows_last(facts, "fetched", last),
-        Act::ShowsEnd(last) => {
+        Act::ShowsEnd { last, may_be_match } => {
             let what = || format!("responded with a log that ends at {last}");
-            compare(facts, |kept, _| last < kept.index, what, false)
+            match compare(facts, |kept, _| last < kept.index, what, false) {
+                Judgement::Accused(charge) if may_be_match => {
+                    Judgement::Accused(Charge { doubt: Some(MATCH_INDEX), ..charge })
+                }
+                other => other,
+            }
         }
         Act::RefusesBehind { term, index } => refuses(facts, term, index),
         Act::RefusesAfterSnapshot { term, snapshot, times: SNAPSHOTS_MAX } => {

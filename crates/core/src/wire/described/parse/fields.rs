@@ -145,7 +145,9 @@ impl<'v> Parser<'v> {
                 });
                 Some([index?, term?])
             });
-        let entries = layers.get("entries").and_then(|(at, root)| self.entries(&at, root, layers));
+        let entries = layers
+            .get("entries")
+            .and_then(|(at, root)| self.entries(&at, root, layers, term.as_ref()));
         let trailer = layers.get("trailer").and_then(|(at, root)| self.size(&at, root, types));
         Mapping {
             kind: *kind,
@@ -191,7 +193,13 @@ impl<'v> Parser<'v> {
         Some(layers.field(how, name, at))
     }
 
-    fn entries(&mut self, at: &At<'v>, root: Root, layers: &Layers<'v>) -> Option<Entries> {
+    fn entries(
+        &mut self,
+        at: &At<'v>,
+        root: Root,
+        layers: &Layers<'v>,
+        message_term: Option<&Field>,
+    ) -> Option<Entries> {
         let each = if at.value.is_string() {
             at.clone()
         } else {
@@ -220,7 +228,22 @@ impl<'v> Parser<'v> {
         let hash = hashed.iter().filter_map(with_shape).collect();
         let each = layers.field(how, "entries", &each);
         let data = at.get("data").and_then(|it| self.data(&it, root, &inner));
-        Some(Entries { each, size, count, term, index, hash, ignore, trailer, data })
+        let has_term_of_message = term
+            .as_ref()
+            .zip(message_term)
+            .is_some_and(|(own, other)| own.how.overlaps(&other.how));
+        Some(Entries {
+            each,
+            size,
+            count,
+            term,
+            has_term_of_message,
+            index,
+            hash,
+            ignore,
+            trailer,
+            data,
+        })
     }
 
     fn data(&mut self, at: &At<'v>, root: Root, layers: &Layers<'v>) -> Option<Data> {
