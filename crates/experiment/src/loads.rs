@@ -306,6 +306,16 @@ fn mix(spec: &Spec, adapter: &Adapter) -> Vec<(Function, u32)> {
     own.filter(|&one| missing(adapter, spec.workload, &[one]).is_empty()).collect()
 }
 
+/// The names of the functions that the clients of these loads call.
+#[must_use]
+pub fn functions(loads: &[Spec], adapter: &Adapter) -> Vec<String> {
+    let called = loads.iter().flat_map(|spec| mix(spec, adapter)).filter(|(_, weight)| *weight > 0);
+    let mut names: Vec<String> = called.map(|(function, _)| function.word().into()).collect();
+    names.sort();
+    names.dedup();
+    names
+}
+
 /// Says what a load needs, if the adapter does not have it.
 pub fn check_offered(adapter: &Adapter, load: &Spec) -> Result<(), String> {
     let missing = missing(adapter, load.workload, &load.mix).join(", ");

@@ -12,6 +12,7 @@ use raftq_core::rules::{Report, Source};
 use raftq_core::wire::protocols::MOST_GENERAL;
 use raftq_core::yaml::diagnostic::{FileId, Sink};
 use raftq_core::yaml::document;
+use raftq_experiment::loads::functions;
 use raftq_harness::adapter::{in_full, of_scenario};
 use raftq_results::directory::RECIPE;
 use raftq_scenario::{Find, Replacements, Scenario, is_scenario};
@@ -47,6 +48,10 @@ impl FindFile {
             if find.variants.is_empty() {
                 find.variants = needs::settings(&written, used);
             }
+            let original = needs::mix(&scenario, &written);
+            if find.mix.is_empty() && !needs::only_reads(&original) {
+                find.mix = original;
+            }
             if needs::has_unknown_comparison(&find) {
                 find.evidence = needs::dropped_comparisons(&written, used);
             }
@@ -60,6 +65,10 @@ impl FindFile {
         scenario.adapter = in_full(&of_scenario(&scenario.adapter, path));
         let protocol = scenario.load_adapter().ok().and_then(|adapter| adapter.protocol());
         let unprovable = unprovable.or_else(|| needs::weaker_protocol(&find, protocol?.quirks));
+        let unprovable = unprovable.or_else(|| {
+            let called = functions(&scenario.loads, &scenario.load_adapter().ok()?);
+            needs::weaker_load(&find, &called)
+        });
         let table = scenario.rehearse(Some(MOST_GENERAL))?.table;
         let names = table.steps.all.iter().map(|it| &it.name);
         let names = names.chain(table.rules.iter().map(|it| &it.name));

@@ -206,6 +206,27 @@ fn a_load_without_an_operation_of_the_find_is_no_fix() {
 }
 
 #[test]
+fn a_load_that_no_longer_calls_a_function_is_no_fix() {
+    let is_provable = |needed: &[&str], mix: &str| {
+        let text = format!(
+            "cluster: {{ adapter: embedded }}\nload: {{ workload: register, mix: {{ {mix} }} }}\n\
+             rules: []\nlasts: 1s\nfind: {{ violates: processes }}"
+        );
+        let source = raftq_core::rules::Source::new("s.yaml", text);
+        let plain = raftq_scenario::Replacements::default();
+        let read = raftq_scenario::Scenario::from_source(source, "s.yaml".as_ref(), &plain);
+        let (mut scenario, _) = read.expect("a scenario");
+        let mut find = scenario.find.take().expect("a find");
+        find.mix = needed.iter().map(|&name| name.into()).collect();
+        FindFile::new("s.yaml".as_ref(), find, scenario).expect("a find").unprovable.is_none()
+    };
+    let mixes = ["read: 900, write: 1", "read: 9, write: 0, cas: 9", "read: 1"];
+    assert_eq!(mixes.map(|mix| is_provable(&["read", "write"], mix)), [true, false, false]);
+    assert_eq!(mixes.map(|mix| is_provable(&[], mix)), [true, true, false]);
+    assert!(is_provable(&["read"], "read: 1"));
+}
+
+#[test]
 fn a_weaker_protocol_is_no_fix() {
     use raftq_core::membership::Quorums;
     use raftq_core::wire::{Guarantees, Quirks};

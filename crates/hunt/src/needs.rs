@@ -5,7 +5,9 @@ use raftq_common::check::CheckName;
 use raftq_common::ledger::{CheckVerdict, Ledger, Outcome, Source};
 use raftq_common::text::shown;
 use raftq_core::wire::{Invariant, Quirks};
+use raftq_experiment::loads::functions;
 use raftq_harness::adapter::{Adapter, variants_of};
+use raftq_harness::history::Function;
 use raftq_harness::system::{Extra, Operation, Promise};
 use raftq_results::claims::Claim;
 use raftq_results::verdict_stored::Summary;
@@ -98,6 +100,34 @@ pub(crate) fn missing_variants(needed: &[String], adapter: &str) -> Option<Strin
             "the bug was seen with the variant `{missing}`; pass --adapter {adapter}:{missing}, \
              or remove it from the file if the bug does not need it"
         )
+    })
+}
+
+/// The functions that the clients of a scenario call with an adapter.
+pub(crate) fn mix(scenario: &Scenario, adapter: &str) -> Vec<String> {
+    Adapter::load(adapter).map(|own| functions(&scenario.loads, &own)).unwrap_or_default()
+}
+
+/// Whether there are functions, and none of them changes anything.
+pub(crate) fn only_reads(called: &[String]) -> bool {
+    let reads = |name: &String| [Function::Read, Function::List].iter().any(|it| it.word() == name);
+    !called.is_empty() && called.iter().all(reads)
+}
+
+/// Why no run whose clients call only these functions can show a fix.
+pub(crate) fn weaker_load(find: &Find, called: &[String]) -> Option<String> {
+    if let Some(dropped) = find.mix.iter().find(|function| !called.contains(function)) {
+        return Some(format!(
+            "the bug was seen with `{}`; restore it in the load and the adapter, or remove it from \
+             `find.mix` if the bug does not need it",
+            shown(dropped)
+        ));
+    }
+    // No release has written a find whose load only reads.
+    (find.mix.is_empty() && only_reads(called)).then(|| {
+        "the load only reads; restore its writes, or list its reads in `find.mix` if the bug needs \
+         no write"
+            .into()
     })
 }
 

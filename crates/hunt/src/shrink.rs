@@ -5,7 +5,7 @@ use super::editable_scenario::EditableScenario;
 use super::runs::{Runs, write};
 use super::symptom::Symptom;
 use super::violation_rate::{Trials, rounds_for, trials_for_fix};
-use super::{diagram, episodes, finds, jobs, needs, reductions, survey};
+use super::{diagram, episodes, finds, jobs, needs, reductions, survey, yaml};
 use raftq_common::Error;
 use raftq_common::check::CheckName;
 use raftq_common::clock::{Deadline, interrupted, now, since};
@@ -105,12 +105,15 @@ impl Shrink {
         evidence.keep_find(&run, &name)?;
         let summary = &StoredRun::at(&run).summary().map_err(Error::new)?;
         let quirks = StoredRun::at(&run).messages().ok().and_then(|file| file.header().quirks);
+        let (scenario, adapter) =
+            (yaml::load(&best.scenario.json())?, &best.scenario.cluster.adapter);
         let find = Find {
+            mix: needs::mix(&scenario, adapter),
             quorums: quirks.and_then(|quirks| quirks.quorums),
             name: Some(name),
             trigger: best.sample.trigger().into_iter().collect(),
             failed: best.sample.rate().filter(|_| is_fair),
-            ..needs::of_violation(symptom, summary, &best.scenario.cluster.adapter)
+            ..needs::of_violation(symptom, summary, adapter)
         };
         let [was, is] = [before, best.trials].map(|it| Rate::new(it.violated, it.runs).text());
         let is = if is_fair { is } else { "not seen in new runs".into() };

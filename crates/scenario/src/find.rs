@@ -19,6 +19,7 @@ const KEYS: &[&str] = &[
     "failed",
     "evidence",
     "variants",
+    "mix",
     "operations",
     "promised",
     "guarantees",
@@ -51,7 +52,9 @@ pub struct Find {
     pub evidence: Vec<Source>,
     /// The variants of the adapter that a trial needs.
     pub variants: Vec<String>,
-    /// The functions of the load that has shown it, such as `read`. Each has to succeed in a trial.
+    /// The functions of the load that has shown it, such as `read`. The load has to keep them.
+    pub mix: Vec<String>,
+    /// Those of them that have to succeed in each trial.
     pub operations: Vec<String>,
     /// The operations that the adapter has to promise as linearizable.
     pub promised: Vec<Operation>,
@@ -72,6 +75,7 @@ impl Find {
             "trigger": (!self.trigger.is_empty()).then_some(&self.trigger),
             "evidence": (!self.evidence.is_empty()).then_some(&self.evidence),
             "variants": (!self.variants.is_empty()).then_some(&self.variants),
+            "mix": (!self.mix.is_empty()).then_some(&self.mix),
             "operations": (!self.operations.is_empty()).then_some(&self.operations),
             "promised": (!self.promised.is_empty()).then_some(&self.promised),
             "guarantees": (!self.guarantees.is_empty()).then_some(&self.guarantees),
@@ -93,6 +97,7 @@ pub(super) fn read(reader: &mut Reader<'_>, node: &Node) -> Option<Find> {
         failed: reader.field(&object, "failed", rate),
         evidence: reader.field(&object, "evidence", sources).unwrap_or_default(),
         variants: reader.field(&object, "variants", texts).unwrap_or_default(),
+        mix: reader.field(&object, "mix", texts).unwrap_or_default(),
         operations: reader.field(&object, "operations", texts).unwrap_or_default(),
         promised: reader.field(&object, "promised", operations).unwrap_or_default(),
         guarantees: reader.field(&object, "guarantees", guarantees).unwrap_or_default(),
@@ -207,6 +212,7 @@ mod tests {
             failed: Some((3, 5)),
             evidence: Source::ALL.into(),
             variants: vec!["small-log".into()],
+            mix: vec!["cas".into(), "read".into(), "write".into()],
             operations: vec!["read".into(), "write".into()],
             promised: OPERATIONS.into(),
             guarantees: vec!["index_is_match".into()],

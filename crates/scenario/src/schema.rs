@@ -128,6 +128,7 @@ fn find() -> Value {
             "The variants of the adapter that a fix needs. Default: those in `cluster` that choose \
              no binary.",
         ),
+        key("mix", &texts, "The kinds of operations that the load has to keep, however rare."),
         key(
             "operations",
             &texts,
