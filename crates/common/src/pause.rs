@@ -73,9 +73,7 @@ pub fn is_paused(pid: u32) -> bool {
 /// Whether a SIGSTOP waits for a process, as it does during a [`Pause`].
 #[must_use]
 pub fn has_pending_stop(pid: u32) -> bool {
-    let status = process::read(pid, "status").unwrap_or_default();
-    let pending = field(&status, "ShdPnd:").and_then(|mask| u64::from_str_radix(mask, 16).ok());
-    pending.is_some_and(|mask| mask >> (Signal::STOP.as_raw() - 1) & 1 == 1)
+    process::has_pending(pid, Signal::STOP)
 }
 
 /// Fields of `proc_pid_status(5)`.

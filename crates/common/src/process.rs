@@ -109,14 +109,31 @@ pub fn read(pid: u32, file: &str) -> Option<String> {
     Some(String::from_utf8_lossy(&bytes).into_owned())
 }
 
-/// Whether a process ignores or catches a signal.
-#[must_use]
-pub fn handles(pid: u32, signal: Signal) -> bool {
+/// Whether one of these masks of `proc_pid_status(5)` has a signal.
+fn has_signal(pid: u32, masks: &[&str], signal: Signal) -> bool {
     let status = read(pid, "status").unwrap_or_default();
     let fields = status.lines().filter_map(|line| line.split_once(":\t"));
-    let masks = fields.filter(|(name, _)| ["SigIgn", "SigCgt"].contains(name));
-    let mut masks = masks.filter_map(|(_, mask)| u64::from_str_radix(mask, 16).ok());
+    let fields = fields.filter(|(name, _)| masks.contains(name));
+    let mut masks = fields.filter_map(|(_, mask)| u64::from_str_radix(mask, 16).ok());
     masks.any(|mask| mask >> (signal.as_raw() - 1) & 1 == 1)
+}
+
+/// Whether a signal waits for a process.
+#[must_use]
+pub fn has_pending(pid: u32, signal: Signal) -> bool {
+    has_signal(pid, &["ShdPnd"], signal)
+}
+
+/// Whether a process has a handler for a signal, or blocks it, as for a `signalfd`.
+#[must_use]
+pub fn catches(pid: u32, signal: Signal) -> bool {
+    has_signal(pid, &["SigCgt", "SigBlk"], signal)
+}
+
+/// Whether a process ignores a signal.
+#[must_use]
+pub fn ignores(pid: u32, signal: Signal) -> bool {
+    has_signal(pid, &["SigIgn"], signal)
 }
 
 /// Whether a thread of a process is in a wait that ends when a child stops.

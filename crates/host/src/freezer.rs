@@ -7,11 +7,15 @@ use raftq_common::clock::now;
 use raftq_common::error::{Context, Result};
 use std::fs;
 use std::path::PathBuf;
-use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 /// The groups that this helper keeps frozen now. A thread holds the lock while it changes one.
 static FROZEN: Mutex<Vec<Switch>> = Mutex::new(Vec::new());
+
+/// How often a lasting pause is checked.
+const CHECK_EVERY: Duration = Duration::from_millis(10);
 
 /// When one rule pauses a node.
 pub(crate) enum Pauses {
@@ -20,7 +24,10 @@ pub(crate) enum Pauses {
 }
 
 /// Freezes and thaws groups on time. Dropping it leaves them as they are.
-pub(crate) struct Freezer(Option<Repeated>);
+pub(crate) struct Freezer {
+    thread: Option<Repeated>,
+    was_thawed: Arc<AtomicBool>,
+}
 
 /// The file that freezes a group, and its values for thawed and frozen.
 #[derive(Clone)]
@@ -29,23 +36,33 @@ struct Switch(PathBuf, [&'static str; 2]);
 impl Freezer {
     pub(crate) fn start(groups: &mut [Group], pauses: Vec<Pauses>) -> Result<Self> {
         let switches = groups.iter_mut().map(Switch::of).collect::<Result<Vec<_>>>()?;
+        let mut freezer = Self { thread: None, was_thawed: Arc::default() };
+        let was_thawed = Arc::clone(&freezer.was_thawed);
         let step = move || -> Result<Duration> {
             let (is_frozen, lasts) = state(&pauses, now());
             let mut frozen = lock(&FROZEN);
+            was_thawed.fetch_or(frozen.iter().any(Switch::is_thawed), Ordering::Relaxed);
+            if is_frozen && !frozen.is_empty() {
+                return Ok(lasts);
+            }
             frozen.clear();
             switches.iter().try_for_each(|switch| switch.set(is_frozen))?;
             frozen.extend(switches.iter().filter(|_| is_frozen).cloned());
             Ok(lasts)
         };
-        let mut freezer = Self(None);
-        freezer.0 = Some(Repeated::start(step()?, move || step().ok())?);
+        freezer.thread = Some(Repeated::start(step()?, move || step().ok())?);
         Ok(freezer)
+    }
+
+    /// Whether another program has thawed a group that should have been frozen.
+    pub(crate) fn was_thawed(&self) -> bool {
+        lock(&FROZEN).iter().any(Switch::is_thawed) || self.was_thawed.load(Ordering::Relaxed)
     }
 }
 
 impl Drop for Freezer {
     fn drop(&mut self) {
-        self.0 = None;
+        self.thread = None;
         lock(&FROZEN).clear();
     }
 }
@@ -74,11 +91,6 @@ impl Switch {
     }
 }
 
-/// Whether another program has thawed a group that this helper has frozen.
-pub(crate) fn was_thawed() -> bool {
-    lock(&FROZEN).iter().any(Switch::is_thawed)
-}
-
 /// Does this while the groups that this helper has frozen are thawed.
 pub(crate) fn while_thawed(work: impl FnOnce()) {
     let held = lock(&FROZEN);
@@ -94,11 +106,11 @@ pub(crate) fn while_thawed(work: impl FnOnce()) {
     set(true);
 }
 
-/// Whether any rule has a pause at this time, and how long none of them changes.
+/// Whether any rule has a pause at this time, and when to look again.
 fn state(rules: &[Pauses], time: Duration) -> (bool, Duration) {
     let (mut is_frozen, mut lasts) = (false, Duration::MAX);
     for rule in rules {
-        let &Pauses::Regular { began, length, every } = rule else { return (true, Duration::MAX) };
+        let &Pauses::Regular { began, length, every } = rule else { return (true, CHECK_EVERY) };
         let phase = time.saturating_sub(began).as_nanos() % every.as_nanos();
         let phase = Duration::from_nanos(phase as u64);
         is_frozen |= phase < length;
@@ -123,7 +135,7 @@ mod tests {
             [(true, ms(90)), (false, ms(50)), (true, ms(10)), (true, ms(50))]
         );
         rules.push(Pauses::Always);
-        assert_eq!(state(&rules, ms(500)), (true, Duration::MAX));
+        assert_eq!(state(&rules, ms(500)), (true, CHECK_EVERY));
     }
 
     #[test]
@@ -135,10 +147,10 @@ mod tests {
             Switch(path, ["0", "1"])
         });
         let thawed = || switches.each_ref().map(Switch::is_thawed);
-        let freezer = Freezer(None);
+        let freezer = Freezer { thread: None, was_thawed: Arc::default() };
         lock(&FROZEN).extend_from_slice(&switches[..2]);
         while_thawed(|| assert_eq!(thawed(), [true, true, false]));
-        assert_eq!((thawed(), was_thawed()), ([false, true, false], true));
+        assert_eq!((thawed(), freezer.was_thawed()), ([false, true, false], true));
         drop(freezer);
         while_thawed(|| assert_eq!(thawed(), [false, true, false]));
     }

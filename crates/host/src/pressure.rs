@@ -3,7 +3,7 @@
 
 use crate::SEARCHES_MAX;
 use crate::cgroup::{Group, Hierarchy};
-use crate::freezer::{self, Freezer, Pauses};
+use crate::freezer::{Freezer, Pauses};
 use crate::open_files::OpenFiles;
 use raftq_common::clock::now;
 use raftq_common::error::{Error, Result};
@@ -115,7 +115,8 @@ impl Pressure {
     /// Gives up the groups if another program has changed or removed one.
     fn verify(&mut self) {
         let undone = self.groups.values().flatten().find_map(|group| group.verify().err());
-        self.has_escaped |= self.is_paused && (undone.is_some() || freezer::was_thawed());
+        let was_thawed = self.freezer.as_ref().is_some_and(Freezer::was_thawed);
+        self.has_escaped |= self.is_paused && (undone.is_some() || was_thawed);
         if undone.is_some() || !self.groups.values().flatten().all(Group::exists) {
             self.undone = self.undone.take().or(undone);
             self.keep_groups(&[]);

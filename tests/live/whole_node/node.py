@@ -24,11 +24,19 @@ directory, port, other_port, *inherited = sys.argv[1:]
 HOST = "127.0.0.1"
 
 
+def stop_with_child() -> None:
+    """It polls, because raftq would freeze the child of a parent that catches SIGCHLD."""
+    if os.path.exists(f"{directory}/su") and os.waitid(os.P_ALL, 0, os.WSTOPPED | os.WNOHANG):
+        os.kill(os.getpid(), signal.SIGSTOP)
+
+
 def tick(name: str) -> NoReturn:
     with open(f"{directory}/{name}", "a", buffering=1) as log:
         while True:
             hours = round((time.time() - time.clock_gettime(time.CLOCK_TAI)) / 3600)
             log.write(f"{os.getpid()} {hours}\n")
+            if name == "supervisor":
+                stop_with_child()
             time.sleep(0.02)
 
 
@@ -52,13 +60,7 @@ def fork_many(*_: object) -> None:
         time.sleep(0.005)
 
 
-def stop_with_child(*_: object) -> None:
-    if os.path.exists(f"{directory}/su") and os.waitid(os.P_ALL, 0, os.WSTOPPED | os.WNOHANG):
-        os.kill(os.getpid(), signal.SIGSTOP)
-
-
 if not inherited:
-    signal.signal(signal.SIGCHLD, stop_with_child)
     listener = socket.create_server((HOST, int(port)))
     fd = listener.fileno()
     subprocess.Popen([sys.executable, "-IS", *sys.argv, str(fd)], pass_fds=[fd])

@@ -8,6 +8,10 @@ use std::fs;
 use std::process::{Child, Command};
 
 const NODE: &str = "import os, socket, sys, time
+alive, held = os.pipe()
+if os.fork() == 0:
+    os.close(held)
+    sys.exit(os.read(alive, 1))
 listener = socket.create_server(('127.0.0.1', int(sys.argv[1])))
 while True:
     print(os.getpid(), flush=True)
@@ -41,13 +45,18 @@ impl Job {
         self.read("ticks").split_once('\n')?.0.parse().ok()
     }
 
-    /// Attaches, and pauses the node. The rule `other` has this action.
-    fn pause(&self, other: &str) -> Raftq<'_> {
+    /// The rule `other` has this action.
+    fn attach(&self, other: &str) -> Raftq<'_> {
         let rules = format!(
             "rules: [{{ name: pause, node: n1, do: pause, at: switch }}, \
              {{ name: other, node: n1, do: {other}, at: switch }}]\n"
         );
-        let mut raftq = Raftq::attach(&self.net, &rules, &["--allow-process-faults", "--for=1h"]);
+        Raftq::attach(&self.net, &rules, &["--allow-process-faults", "--for=1h"])
+    }
+
+    /// Attaches, and pauses the node.
+    fn pause(&self, other: &str) -> Raftq<'_> {
+        let mut raftq = self.attach(other);
         let line = switch(&mut raftq, "pause", "on", 0);
         assert!(line.ends_with("done"), "{line}");
         until("the freezer", || self.is_frozen());
@@ -102,10 +111,13 @@ fn the_guardian_thaws_it_if_raftq_does_not_respond() {
 }
 
 #[test]
-fn a_frozen_node_gets_the_signal_that_ends_it() {
-    for (action, status) in [("kill", "137\n"), ("stop", "143\n")] {
+fn its_shell_sees_only_the_signal_that_ends_it() {
+    let endings = [("kill", "137\n"), ("stop", "143\n")];
+    for ((action, status), is_paused) in
+        endings.into_iter().flat_map(|it| [(it, true), (it, false)])
+    {
         let job = Job::start();
-        let mut raftq = job.pause(action);
+        let mut raftq = if is_paused { job.pause(action) } else { job.attach(action) };
         switch(&mut raftq, "other", "on", 0);
         until("its status", || !job.read("status").is_empty());
         assert_eq!(job.read("status"), status);
@@ -123,6 +135,8 @@ fn a_pause_that_another_program_ends_is_missed() {
     let mount = mounts.lines().find(|line| line.contains(" cgroup2 ")).expect("version 2");
     let root = mount.split(' ').nth(1).expect("its mount point");
     fs::write(format!("{root}{group}/cgroup.freeze"), "0").expect("it thaws");
+    job.must_go_on_unnoticed();
+    fs::write(format!("{root}{group}/cgroup.freeze"), "1").expect("it freezes");
     let line = switch(&mut raftq, "pause", "off", 1);
     assert!(line.contains("the pause ended early"), "{line}");
     raftq.interrupt();

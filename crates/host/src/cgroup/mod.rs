@@ -121,7 +121,7 @@ impl Group {
                 && !members.is_empty()
                 && members.iter().all(|pid| pids.contains(pid));
             let (mut path, mut made) = (home.clone(), None);
-            let failed = || format!("this needs root and {}", home.display());
+            let failed = || format!("cannot make a cgroup below {}", home.display());
             if !is_alone {
                 let (slice, id) = (hierarchy.refuge(&home, pids[0]), fastrand::u32(..));
                 path = slice.unwrap_or(&home).join(format!("raftq-{id:08x}"));

@@ -5,7 +5,7 @@
 //!
 //! ```text
 //! site.rs      finds the processes of a node, without its supervisor (supervisors.rs)
-//! signals.rs   pauses and ends them; job_control.rs: the shells that would notice a pause
+//! signals.rs   pauses and ends them; watchers.rs: the parents that would notice a pause
 //! hosts.rs     faults of hosts, through restarts
 //! runtimes.rs  stops and starts containers and services (units.rs), and no other nodes
 //! logs.rs      copies the logs of the nodes from their runtimes
@@ -13,7 +13,6 @@
 //! ```
 
 mod hosts;
-mod job_control;
 pub mod logs;
 mod loss;
 mod runtimes;
@@ -21,11 +20,12 @@ mod signals;
 mod site;
 mod supervisors;
 mod units;
+mod watchers;
 
 use super::permission::{Claim, Permission};
 use hosts::{Adopted, Hosts};
 use raftq_attach::attached::Attached;
-use raftq_common::clock;
+use raftq_common::{clock, process};
 use raftq_controller::job::Done;
 use raftq_core::packet::NodeId;
 use raftq_core::rules::host_faults::{Activation, HostFault, Observed};
@@ -45,6 +45,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+use watchers::{Watcher, watcher_of};
 
 /// The error of an action for which there is no permission.
 pub const NOT_ALLOWED: &str = "raftq did not start it, and --allow-process-faults is not given";
@@ -265,7 +266,13 @@ impl Foreign {
             _ => {}
         }
         handle.iter().try_for_each(|it| self.stopped.expect(node, it, Cause::Signal, verb))?;
-        let mut signals = self.signals(paused, node, &site.processes(node)?);
+        let processes = site.processes(node)?;
+        let mut signals = self.signals(paused, node, &processes);
+        if signals.family.search().len() > 1
+            && let Some((watcher, frozen)) = self.freeze_if_watched(site, node, &processes)
+        {
+            signals.may_stop = watcher == Watcher::Possible && frozen.is_err();
+        }
         signals.send(if is_kill { Signal::KILL } else { Signal::TERM })?;
         self.hosts.thaw(node).transpose()?;
         let remark = signals.await_end(is_kill)?;
@@ -275,7 +282,7 @@ impl Foreign {
     }
 
     fn signals<'a>(&'a self, paused: &'a Paused, node: usize, of: &Processes) -> Signals<'a> {
-        Signals { node, family: of.family(), paused, given_up: &self.given_up }
+        Signals { node, family: of.family(), paused, given_up: &self.given_up, may_stop: true }
     }
 
     /// Starts a container or a service, and applies the faults of its host to its new processes.
@@ -342,13 +349,28 @@ impl Foreign {
     /// Resumes a node. Returns whether its pause has lasted.
     fn resume(&self, paused: &Paused, node: usize) -> Acted {
         let listeners = lock(&self.paused).remove(&node);
-        let is_gone = listeners.is_some_and(|all| all.iter().all(|one| one.pid().is_none()));
+        // Version 1 of the freezer keeps a killed process until it is thawed.
+        let is_ended =
+            |pid: Option<u32>| pid.is_none_or(|it| process::has_pending(it, Signal::KILL));
+        let is_gone = listeners.is_some_and(|all| all.iter().all(|one| is_ended(one.pid())));
         let missed = is_gone.then(|| ENDED_EARLY.into()).or_else(|| paused.interruption(node));
         let observed = match self.hosts.thaw(node).transpose()? {
             Some(observed) => observed,
             None => Observed::Done(resume(paused, node)?),
         };
         Ok(missed.map_or(observed, Observed::Missed))
+    }
+
+    /// Freezes a node whose parent would notice a stop.
+    fn freeze_if_watched(
+        &self,
+        site: &Site,
+        node: usize,
+        processes: &Processes,
+    ) -> Option<(Watcher, Result<(), String>)> {
+        let pids: Vec<_> = processes.listeners.iter().map(|one| one.pid).collect();
+        let watcher = watcher_of(&pids)?;
+        Some((watcher, self.adopt(site, node, processes).and_then(|host| host.freeze())))
     }
 
     fn pause(&self, claim: Claim, site: &Site, paused: &Paused, node: usize) -> Done {
@@ -359,11 +381,9 @@ impl Foreign {
         if let Some(one) = processes.listeners.iter().find(|one| stays_paused(one.pid)) {
             return Err(format!("process {} had been stopped by another program", one.pid));
         }
-        let pids: Vec<_> = processes.listeners.iter().map(|one| one.pid).collect();
-        let freeze = |shell| (shell, self.adopt(site, node, &processes).and_then(|it| it.freeze()));
-        match job_control::shell_of(&pids).map(freeze) {
+        match self.freeze_if_watched(site, node, &processes) {
             Some((_, Ok(()))) => {}
-            Some((shell, Err(why))) if !claim.is_disposable() => {
+            Some((Watcher::Certain(shell), Err(why))) if !claim.is_disposable() => {
                 return Err(format!(
                     "it cannot be frozen ({why}), and after SIGSTOP its shell (process {shell}) \
                      would run its next command; start it with `setsid`, or pass --disposable"

@@ -32,6 +32,8 @@ pub(super) struct Signals<'a> {
     pub(super) family: Family,
     pub(super) paused: &'a Paused,
     pub(super) given_up: &'a AtomicBool,
+    /// Whether they may be stopped before they are ended.
+    pub(super) may_stop: bool,
 }
 
 impl Signals<'_> {
@@ -45,7 +47,7 @@ impl Signals<'_> {
     pub(super) fn send(&mut self, signal: Signal) -> Result<(), String> {
         let mut members = self.family.search().to_vec();
         // A single process is not stopped first, since its supervisor may react to that.
-        if members.len() > 1 {
+        if self.may_stop && members.len() > 1 {
             // A process that does not stop, as in a frozen cgroup, still has to end.
             let _ = self.stop_all(Deadline::after(BEFORE_END_MAX));
             members = self.family.search().to_vec();
