@@ -99,7 +99,7 @@ impl Removal {
 /// What a description takes for the index of an acknowledgement, instead of the match index.
 #[derive(Clone, Copy, Debug)]
 enum Misreading {
-    AsLastIndex,
+    Nothing,
     Term,
     Constant,
     /// The number of the message.
@@ -111,7 +111,7 @@ enum Misreading {
 
 impl Misreading {
     const ALL: [Self; 6] =
-        [Self::AsLastIndex, Self::Term, Self::Constant, Self::Counter, Self::Commit, Self::Before];
+        [Self::Nothing, Self::Term, Self::Constant, Self::Counter, Self::Commit, Self::Before];
 }
 
 impl Run {
@@ -149,7 +149,8 @@ impl Run {
         run
     }
 
-    fn misread(&self, misreading: Misreading) -> Self {
+    /// `is_last`: the description calls it `last_index`.
+    fn misread(&self, (misreading, is_last): (Misreading, bool)) -> Self {
         let (mut run, mut commits) = (self.clone(), HashMap::new());
         for (number, event) in (1..).zip(&mut run.events) {
             let Event::Seen(Seen { from, to, message, .. }) = event else { continue };
@@ -158,7 +159,7 @@ impl Run {
             }
             if message.kind == Kind::AppendResponse && message.granted == Some(true) {
                 message.index = message.index.and_then(|index| match misreading {
-                    Misreading::AsLastIndex => Some(index),
+                    Misreading::Nothing => Some(index),
                     Misreading::Term => message.term,
                     Misreading::Constant => Some(1),
                     Misreading::Counter => Some(number),
@@ -167,7 +168,7 @@ impl Run {
                 });
             }
         }
-        if matches!(misreading, Misreading::AsLastIndex) {
+        if is_last {
             let guarantees = &mut run.quirks.guarantees;
             (guarantees.index_is_match, guarantees.index_is_last) = (false, true);
             guarantees.index_limits_commit = true;
@@ -340,7 +341,7 @@ fn generated_evidence_with_a_misread_index_creates_no_alarm_and_hides_none() {
     for seed in seeds(200).filter(has_match_index) {
         let [correct, wrong] = [None, bug(seed, &BUGS)].map(|bug| Run::generate(seed, bug).0);
         let alarm = wrong.judge().0.alarms.into_iter().next();
-        for misreading in Misreading::ALL {
+        for misreading in Misreading::ALL.into_iter().flat_map(|it| [(it, false), (it, true)]) {
             let (outcome, code) = correct.misread(misreading).judge();
             assert_ne!(code, VIOLATED, "seed {seed}: {misreading:?}: {}", outcome.text());
             let is_hidden = alarm.is_some() && !wrong.misread(misreading).admits_loss_of(&wrong);

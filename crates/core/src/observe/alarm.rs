@@ -3,12 +3,13 @@
 use super::account::Account;
 use super::alarm_text::{Names, Sentence};
 use super::incarnations::Incarnations;
+use super::last_indexes::LastIndexes;
 use super::losses::Losses;
 use super::variations::may_precede_storage;
 use super::{Seen, premises};
 use crate::time::Nanos;
 pub use crate::wire::Invariant;
-use crate::wire::{Group, Guarantees, Quirks};
+use crate::wire::{Group, Guarantees, Kind, Quirks};
 use raftq_common::ledger::Outcome;
 use rustc_hash::FxHashSet;
 
@@ -61,17 +62,8 @@ pub(super) struct Alarms {
     pub(super) quirks: Quirks,
     /// The restarts that excuse a group in memory.
     pub(super) losses: Losses,
-    /// Whether an acknowledgement has had a `last_index` that cannot be a match index.
-    pub(super) has_log_ends: bool,
-}
-
-impl Context<'_> {
-    /// Whether a description may have a match index as its `last_index`. A correct node then sends
-    /// the same bytes as one that truncates its log after each append.
-    pub(super) const fn may_take_match_for_end(&self) -> bool {
-        let Quirks { is_described, guarantees, .. } = self.quirks;
-        is_described && guarantees.index_is_last && !self.alarms.has_log_ends
-    }
+    /// For each kind of response, because a description has a path for each.
+    pub(super) last_indexes: [LastIndexes; Kind::ALL.len()],
 }
 
 impl Alarms {

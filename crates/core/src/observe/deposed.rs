@@ -172,6 +172,9 @@ impl Deposed {
         let seen = keep.seen;
         // A match index says nothing about the entries after it.
         let last = seen.message.index.filter(|_| context.quirks.guarantees.index_limits_commit);
+        let may_be_match = context.quirks.is_described
+            && context.quirks.guarantees.index_is_last
+            && !context.alarms.last_indexes[seen.message.kind as usize].differs_from_match;
         for late in &mut self.late {
             let AppendResult::Awaited { alone } = late.answer else { continue };
             if (late.append.flow, late.append.way) != (seen.flow, seen.way.other()) {
@@ -187,7 +190,7 @@ impl Deposed {
                 // Terms only rise, so a rejection in a later term covers this append, too.
                 Some(false) if alone || term > late.term => AppendResult::Rejected(keep.arc()),
                 Some(true) if alone && term == late.term => {
-                    let is_unsure = context.may_take_match_for_end() && last == Some(late.end());
+                    let is_unsure = may_be_match && last == Some(late.end());
                     AppendResult::Accepted(keep.arc(), last.filter(|_| !is_unsure))
                 }
                 _ => AppendResult::Unclear,

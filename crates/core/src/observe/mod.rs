@@ -8,6 +8,7 @@
 //! losses.rs   groups in memory, and what a restart excuses there
 //! members.rs  the members that a message does not name
 //! doubts.rs   what the description of a protocol leaves in doubt, with index_plausibility.rs
+//! last_indexes.rs whether its `last_index` is the end of a log
 //! model/      the role, term, vote and log of each node, and the request of each response
 //! group.rs    one group: leaders, votes, terms; ballots.rs: votes that have an old term
 //! logs.rs     what leaders report about their logs; store.rs keeps it, with a limit
@@ -43,6 +44,7 @@ pub mod file;
 mod group;
 mod incarnations;
 mod index_plausibility;
+mod last_indexes;
 mod leaders;
 mod logs;
 mod losses;
@@ -376,7 +378,7 @@ impl Observer {
             && self.quirks.is_described
             && self.conformance.misses_promises()
         {
-            account.void_passes("responses name no entry: describe their `id` or `match_index`");
+            account.void_passes("responses name no entry: check their `id` or `match_index`");
         }
         self.replaced.add_to(&mut account, invariant);
         self.doubts.add_to(&mut account, invariant);

@@ -126,6 +126,11 @@ impl Note {
         Self { kind: Some(kind), affects, ..self }
     }
 
+    /// The same, if it may only invent a violation.
+    pub(super) const fn hiding_nothing(self) -> Self {
+        Self { state: State::Unsure, ..self }
+    }
+
     /// A path of HTTP or gRPC that the description does not list.
     pub(super) fn unlisted(path: &[u8]) -> Self {
         let why = "`calls` does not have `{}`: add it, as `other` if it is not Raft";

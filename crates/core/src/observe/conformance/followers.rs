@@ -7,6 +7,7 @@ use super::repair_state::Repair;
 use super::repairs;
 use super::{Judge, Sent};
 use crate::observe::Seen;
+use crate::observe::last_indexes::Sending;
 use crate::observe::model::{Request, adopted_term};
 use crate::wire::{Invariant, Kind, Position};
 use std::sync::Arc;
@@ -21,10 +22,10 @@ pub(super) fn response(cluster: &mut Cluster, sent: &Sent, judge: &mut Judge<'_,
         None => guarantees.index_is_last && guarantees.refusal_has_last_index,
     };
     if let Some(last) = message.index.filter(|_| is_last) {
-        let accepts = message.granted == Some(true);
-        judge.context.alarms.has_log_ends |= accepts && is_no_match(cluster, sent, last, judge);
-        let may_be_match = accepts && judge.context.may_take_match_for_end();
-        judge.check(cluster, Act::ShowsEnd { last, may_be_match });
+        let may_be_misread = quirks.is_described
+            && message.granted == Some(true)
+            && !believes_last_index(cluster, last, judge);
+        judge.check(cluster, Act::ShowsEnd { last, may_be_misread });
     } else if is_last && message.kind == Kind::AppendResponse {
         judge.require(Invariant::KeepsEntries);
     }
@@ -101,19 +102,26 @@ pub(super) fn response(cluster: &mut Cluster, sent: &Sent, judge: &mut Judge<'_,
     Credit::Copy { term, index: [matched, most].into_iter().flatten().fold(delivered, u64::min) }
 }
 
-/// Whether the index of an acknowledgement cannot say how far its sender's log matches: it is
-/// before the end of its append, or beyond all that the leader has sent.
-fn is_no_match(cluster: &Cluster, sent: &Sent, index: u64, judge: &Judge<'_, '_>) -> bool {
-    let is_before = |request: &Request| has_content(request) && request.end > Some(index);
-    let is_earlier = !judge.requests.is_empty() && judge.requests.iter().all(is_before);
-    let delivered = cluster.leaders().filter_map(|(term, leader)| {
-        let end = leader.followers.get(&sent.from).filter(|_| Some(term) == sent.term)?.end;
-        // Some send the next index.
-        Some(end.saturating_add(1))
-    });
-    // Some respond to an append that is behind their commit index with that index.
-    let is_new = cluster.leaders().all(|(_, leader)| leader.commit < index);
-    (is_earlier && index > 0) || (is_new && delivered.max().is_some_and(|end| end < index))
+/// Takes the described `last_index` of an acknowledgement. Returns whether it is the end of a log.
+fn believes_last_index(cluster: &Cluster, index: u64, judge: &mut Judge<'_, '_>) -> bool {
+    let (sent, requests) = (judge.sent, judge.requests.iter());
+    let shown = &mut judge.context.alarms.last_indexes[sent.seen.message.kind as usize];
+    let leader = sent.term.and_then(|term| cluster.leader(term));
+    if let Some(progress) = leader.and_then(|leader| leader.followers.get(&sent.from)) {
+        // A log may end before the snapshot that it is about to get.
+        let previous = |it: &Request| {
+            it.seen.message.previous.filter(|_| it.seen.message.kind == Kind::Append)
+        };
+        let sending = Sending {
+            previous: progress.previous,
+            end: progress.end,
+            commit: cluster.leaders().map(|(_, leader)| leader.commit).max().unwrap_or(0),
+            least_previous: requests.clone().map(|it| Some(previous(it)?.index)).min().flatten(),
+            least_end: requests.map(|it| it.end.filter(|_| has_content(it))).min().flatten(),
+        };
+        shown.read(index, sending);
+    }
+    shown.is_believed()
 }
 
 /// The end of its sender's log that an acknowledgement shows, once the leader of a term has moved

@@ -19,6 +19,20 @@ append_entries:
 const ELECTED: &str = "members; n1>n2 vote 2 last 1/1; n1>n3 vote 2 last 1/1; n2>n1 granted 2; \
                        n1>n2 append 2 at 1/1 + 2/2a commit 1; n2>n1 took 2 2";
 
+#[test]
+fn a_last_index_accuses_once_it_has_followed_the_log_and_was_no_match_index() {
+    let grown =
+        (3..=6).map(|i| format!("n1>n2 append 2 at {}/2 + {i}/2a; n2>n1 took 2 {i}", i - 1));
+    let grown = grown.collect::<Vec<_>>().join("; ");
+    let kept = |longer: u64| {
+        let first = ELECTED.replace("took 2 2", &format!("took 2 {longer}"));
+        let script = format!("{first}; {grown}; n1>n2 append 2 at 2/2 + 3/2a; n2>n1 took 2 3");
+        observe(&script, "").finish().state_of(Invariant::KeepsEntries).expect("a state")
+    };
+    assert!(matches!(kept(2), InvariantState::Open(why) if why.contains("`match_index`")));
+    assert_eq!(kept(9), InvariantState::Violated(1));
+}
+
 fn observe(script: &str, declared: &str) -> Observer {
     let protocol = described::from_yaml(&format!("{DESCRIPTION}{declared}")).expect("it is valid");
     let quirks = Quirks { hashes_show_order: false, ..protocol.quirks };

@@ -256,7 +256,7 @@ impl<'a> Reading<'_, 'a> {
             self.number(mapping.commit.as_ref())?.filter(|it| *it > 0 || kind.is_leaders());
         if let Some(granted) = mapping.granted.as_ref().filter(|_| !self.is_cut) {
             message.granted = Some(granted.how.holds(self.context).ok_or(granted.absent())?);
-            self.note_number_as_flag(kind, granted);
+            self.note_unread_flag(kind, granted);
         }
         if let Some(entries) = &mapping.entries {
             // A leader also sends entries of earlier terms, but none after one of its own.
@@ -285,19 +285,26 @@ impl<'a> Reading<'_, 'a> {
         }
     }
 
-    /// A system that has booleans does not say yes by a number above 1.
-    fn note_number_as_flag(&self, kind: Kind, field: &Field<Condition>) {
-        let (Condition::Set(path), Some(tracker)) = (&field.how, self.context.tracker) else {
-            return;
-        };
+    /// A system that has booleans does not say yes by a number above 1, and may say no by one.
+    fn note_unread_flag(&self, kind: Kind, field: &Field<Condition>) -> Option<()> {
         let mut others = self.context.get(Root::Message).children();
-        if matches!(path.get(self.context), Value::Number(2..))
-            && let Some((key, _)) = others.find(|(_, value)| matches!(value, Value::Bool(_)))
-        {
-            let why = "`granted` reads a number, although the message has the boolean `{}`: \
-                       correct it, or write `{ not: { field: NAME, is: 0 } }`";
-            tracker.note(&Note::mismatch(why, key.excerpt()).affecting(kind, field.affects));
-        }
+        let note = match &field.how {
+            Condition::Set(path) if matches!(path.get(self.context), Value::Number(2..)) => {
+                let (key, _) = others.find(|(_, value)| matches!(value, Value::Bool(_)))?;
+                let why = "`granted` reads a number, although the message has the boolean `{}`: \
+                           correct it, or write `{ not: { field: NAME, is: 0 } }`";
+                Note::mismatch(why, key.excerpt())
+            }
+            Condition::Constant(true) => {
+                let (key, _) = others.find(|(_, value)| matches!(value, Value::Bool(false)))?;
+                let why = "`granted` is always true, although `{}` was false in a message: write \
+                           the condition for a refusal";
+                Note::mismatch(why, key.excerpt()).hiding_nothing()
+            }
+            _ => return None,
+        };
+        self.context.tracker?.note(&note.affecting(kind, field.affects));
+        Some(())
     }
 
     /// The value of a field; `None` if it is null, or may be in the part that was not kept.

@@ -14,8 +14,8 @@ const SNAPSHOTS_MAX: u32 = 3;
 
 const UNPAIRED: &str = "violated, unless a response acknowledged less than it seems to; see the \
                         warning, and check that the description has `id` or `match_index`";
-const MATCH_INDEX: &str = "violated, unless `last_index` says how far the log matches, as it has in \
-                           all responses; see the warning, and then write `match_index`";
+const MISREAD: &str = "violated, unless `last_index` is not the end of the log; see the warning, \
+                       and write `match_index` if it says how far the log matches";
 const UNORDERED: &str = "violated, unless the node refused an older append; see the warning";
 const REPAIRED: &str = "violated, unless the leader sent those entries again for another reason; \
                         see the warning, and what the node logged at its restart";
@@ -81,11 +81,11 @@ pub(super) fn keeps_entries(facts: &Facts<'_>, act: Act<'_>) -> Judgement {
             goes_back(facts, term, index, refusal, repair)
         }
         Act::Fetches(last) => shows_last(facts, "fetched", last),
-        Act::ShowsEnd { last, may_be_match } => {
+        Act::ShowsEnd { last, may_be_misread } => {
             let what = || format!("responded with a log that ends at {last}");
             match compare(facts, |kept, _| last < kept.index, what, false) {
-                Judgement::Accused(charge) if may_be_match => {
-                    Judgement::Accused(Charge { doubt: Some(MATCH_INDEX), ..charge })
+                Judgement::Accused(charge) if may_be_misread => {
+                    Judgement::Accused(Charge { doubt: Some(MISREAD), ..charge })
                 }
                 other => other,
             }

@@ -105,7 +105,7 @@ pub(super) enum Act<'a> {
     /// It responds to a refusal with an append, so many `times` in a row with one like `first`.
     Retries { term: u64, refusal: &'a Arc<Seen>, first: &'a Arc<Seen>, times: u32 },
     /// It responds with the last index of its log, unless a description is wrong about that.
-    ShowsEnd { last: u64, may_be_match: bool },
+    ShowsEnd { last: u64, may_be_misread: bool },
     /// It asks for the entries after this last one of its log.
     Fetches(Position),
     /// As the leader, it continues a log that has this last entry.

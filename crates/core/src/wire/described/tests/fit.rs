@@ -58,6 +58,8 @@ fn a_counter_is_neither_a_vote_nor_a_commit_index() {
     let granted = |path| JSON.replace("{ not: reject }", path);
     assert_eq!(verdict(&granted("yes"), &votes), "holds");
     undecided(&granted("seq"), &votes, "the boolean `yes`");
+    undecided(&granted("true"), &votes, "`yes` was false");
+    assert_eq!(verdict(&granted("true"), &votes[..3]), "holds");
     assert_eq!(verdict(&granted("{ not: { field: seq, is: 0 } }"), &votes), "one_vote");
 
     let led = |count, commits: &dyn Fn(i64) -> i64| {
