@@ -69,6 +69,7 @@ impl FindFile {
             let called = functions(&scenario.loads, &scenario.load_adapter().ok()?);
             needs::weaker_load(&find, &called)
         });
+        let unprovable = unprovable.or_else(|| needs::edited_scenario(&find, &scenario));
         let table = scenario.rehearse(Some(MOST_GENERAL))?.table;
         let names = table.steps.all.iter().map(|it| &it.name);
         let names = names.chain(table.rules.iter().map(|it| &it.name));

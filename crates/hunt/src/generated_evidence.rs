@@ -227,6 +227,32 @@ fn a_load_that_no_longer_calls_a_function_is_no_fix() {
 }
 
 #[test]
+fn an_edit_of_the_scenario_is_no_fix_unless_it_chooses_another_system() {
+    let text = "cluster: { adapter: embedded, nodes: 3 }
+load: { workload: register, clients: 9, keys: 2 }
+rules: [{ node: leader, do: pause, for: 2s }]\nlasts: 5s\n";
+    let checksum = |text: String| {
+        let (source, plain) = (
+            raftq_core::rules::Source::new("s.yaml", text),
+            &raftq_scenario::Replacements::default(),
+        );
+        let read = raftq_scenario::Scenario::from_source(source, "s.yaml".as_ref(), plain);
+        needs::checksum(&read.expect("a scenario").0)
+    };
+    let is_same = |[old, new]: [&str; 2]| checksum(text.replace(old, new)) == checksum(text.into());
+    let harmless = [
+        ["embedded", "etcd"],
+        ["workload: register, clients: 9", "clients: 9,  workload: 'register'"],
+        ["5s\n", "5s # long\r\nseed: 4\nfind: { violates: processes }"],
+    ];
+    assert_eq!(harmless.map(is_same), [true; 3]);
+    let edits =
+        [["nodes: 3", "nodes: 5"], ["clients: 9", "clients: 3"], ["2s", "1s"], ["5s", "4s"]];
+    assert_eq!(edits.map(is_same), [false; 4]);
+    assert_eq!(checksum(text.into()), "sha256:61b351cb", "users have committed such sums");
+}
+
+#[test]
 fn a_weaker_protocol_is_no_fix() {
     use raftq_core::membership::Quorums;
     use raftq_core::wire::{Guarantees, Quirks};

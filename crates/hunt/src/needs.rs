@@ -12,6 +12,7 @@ use raftq_harness::system::{Extra, Operation, Promise};
 use raftq_results::claims::Claim;
 use raftq_results::verdict_stored::Summary;
 use raftq_scenario::{Find, Scenario};
+use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;
 
 /// A function that has succeeded so often will hardly fail to in another run by chance.
@@ -118,8 +119,8 @@ pub(crate) fn only_reads(called: &[String]) -> bool {
 pub(crate) fn weaker_load(find: &Find, called: &[String]) -> Option<String> {
     if let Some(dropped) = find.mix.iter().find(|function| !called.contains(function)) {
         return Some(format!(
-            "the bug was seen with `{}`; restore it in the load and the adapter, or remove it from \
-             `find.mix` if the bug does not need it",
+            "the bug was seen with `{}`, which the load does not call; restore it there and in the \
+             adapter, or correct `find.mix`",
             shown(dropped)
         ));
     }
@@ -127,6 +128,29 @@ pub(crate) fn weaker_load(find: &Find, called: &[String]) -> Option<String> {
     (find.mix.is_empty() && only_reads(called)).then(|| {
         "the load only reads; restore its writes, or list its reads in `find.mix` if the bug needs \
          no write"
+            .into()
+    })
+}
+
+/// The checksum of all in a scenario that decides how often a bug appears. The rest of `cluster`
+/// says which system runs, so a fix may change it. Later releases have to give the same result.
+pub(crate) fn checksum(scenario: &Scenario) -> String {
+    let mut tree = scenario.tree();
+    let shape = ["nodes", "disk", "topology", "sync_after_start"];
+    tree["cluster"] = shape.iter().map(|key| tree["cluster"][key].clone()).collect();
+    if let Some(keys) = tree.as_object_mut() {
+        keys.retain(|key, value| !value.is_null() && !["about", "seed"].contains(&key.as_str()));
+    }
+    tree.sort_all_objects();
+    let hash = Sha256::digest(tree.to_string());
+    format!("sha256:{:08x}", u32::from_be_bytes([hash[0], hash[1], hash[2], hash[3]]))
+}
+
+/// Why no run of this scenario can show a fix, if the rate of the find is that of another one.
+pub(crate) fn edited_scenario(find: &Find, scenario: &Scenario) -> Option<String> {
+    find.checksum.as_ref().filter(|measured| **measured != checksum(scenario)).map(|_| {
+        "the scenario was edited, and may no longer show the bug; restore it, or remove \
+         `find.checksum` if it still fails without the fix"
             .into()
     })
 }

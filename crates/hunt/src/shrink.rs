@@ -108,6 +108,7 @@ impl Shrink {
         let (scenario, adapter) =
             (yaml::load(&best.scenario.json())?, &best.scenario.cluster.adapter);
         let find = Find {
+            checksum: Some(needs::checksum(&scenario)),
             mix: needs::mix(&scenario, adapter),
             quorums: quirks.and_then(|quirks| quirks.quorums),
             name: Some(name),

@@ -17,6 +17,7 @@ const KEYS: &[&str] = &[
     "says",
     "trigger",
     "failed",
+    "checksum",
     "evidence",
     "variants",
     "mix",
@@ -48,6 +49,8 @@ pub struct Find {
     pub trigger: Vec<String>,
     /// How many trials have failed, and how many were made.
     pub failed: Option<(u64, u64)>,
+    /// The checksum of the scenario for which that was measured.
+    pub checksum: Option<String>,
     /// The sources that have shown it. A trial needs them.
     pub evidence: Vec<Source>,
     /// The variants of the adapter that a trial needs.
@@ -81,6 +84,7 @@ impl Find {
             "guarantees": (!self.guarantees.is_empty()).then_some(&self.guarantees),
             "quorums": self.quorums,
             "failed": self.failed.map(|(failed, of)| format!("{failed} of {of}")),
+            "checksum": self.checksum,
         })
     }
 }
@@ -95,6 +99,7 @@ pub(super) fn read(reader: &mut Reader<'_>, node: &Node) -> Option<Find> {
         says: reader.field(&object, "says", text),
         trigger: reader.field(&object, "trigger", texts).unwrap_or_default(),
         failed: reader.field(&object, "failed", rate),
+        checksum: reader.field(&object, "checksum", text),
         evidence: reader.field(&object, "evidence", sources).unwrap_or_default(),
         variants: reader.field(&object, "variants", texts).unwrap_or_default(),
         mix: reader.field(&object, "mix", texts).unwrap_or_default(),
@@ -210,6 +215,7 @@ mod tests {
             says: Some("n3".into()),
             trigger: vec!["step 1 acted".into()],
             failed: Some((3, 5)),
+            checksum: Some("sha256:0123456789ab".into()),
             evidence: Source::ALL.into(),
             variants: vec!["small-log".into()],
             mix: vec!["cas".into(), "read".into(), "write".into()],
