@@ -2,7 +2,7 @@
 # The cases of guest.sh. Each is what a user with sudo would type.
 
 # shellcheck disable=SC2034 # guest.sh runs them in this order.
-CASES='doctor demo job tmux agent units restarts compose contained profile own_raft test_code'
+CASES='doctor demo job tmux agent frozen units restarts compose contained profile own_raft test_code'
 
 SLICE=/sys/fs/cgroup/system.slice
 ALLOW=--allow-process-faults
@@ -57,6 +57,19 @@ END
     sudo systemctl start e1 e2 e3 app
     UNITS='{ port: 2380, nodes: { e1: { unit: e1 }, e2: { unit: e2.service, at: 2380 },
         e3: { unit: e3, at: "127.0.0.3:2380" } } }'
+}
+
+# The packaged agent, with a server. FLEET has the controller's options.
+start_agent() {
+    raftq fleet keys keys
+    sudo install -D -m 600 -t /etc/raftq keys/key keys/controller.pub
+    echo URL=nats://127.0.0.1:4747 | sudo tee /etc/default/raftq-agent
+    /usr/sbin/nats-server --config keys/nats.conf --addr 127.0.0.1 >server.log 2>&1 &
+    server=$!
+    trap 'sudo systemctl stop raftq-agent; kill "$server"' EXIT
+    sudo systemctl start raftq-agent
+    soon sh -c 'sudo journalctl -I -u raftq-agent | grep "serves the fleet"'
+    FLEET=(--fleet nats://127.0.0.1:4747 --fleet-nkey keys/key --fleet-signing-key keys/controller.key)
 }
 
 # image NAME BINARY: an image that runs a binary of this host, if /usr is mounted.
@@ -117,22 +130,48 @@ case_tmux() {
 }
 
 case_agent() {
-    raftq fleet keys keys
-    sudo install -D -m 600 -t /etc/raftq keys/key keys/controller.pub
-    echo URL=nats://127.0.0.1:4747 | sudo tee /etc/default/raftq-agent
-    /usr/sbin/nats-server --config keys/nats.conf --addr 127.0.0.1 >server.log 2>&1 &
-    server=$!
-    trap 'sudo systemctl stop raftq-agent; kill "$server"' EXIT
-    sudo systemctl start raftq-agent
-    soon sh -c 'sudo journalctl -u raftq-agent | grep "serves the fleet"'
+    start_agent
     too_little_memory
     # One agent has one node, which sends no messages.
     echo 'checks: [linearizable, recovers]' >>rules.yaml
-    run 0 raftq run rules.yaml --nodes 1 --fleet nats://127.0.0.1:4747 --fleet-nkey keys/key \
-        --fleet-signing-key keys/controller.key
+    run 0 raftq run rules.yaml --nodes 1 "${FLEET[@]}"
     has 'OOM killer'
     [ "$(property raftq-agent NRestarts)" = 0 ] || fail "the agent was restarted"
     ! sudo journalctl -u raftq-agent | grep OPTIONS || fail "systemd has warned"
+}
+
+group_of() { cut -d: -f3 "/proc/$(cat "$1.pid")/cgroup"; }
+is_frozen() { grep 'frozen 1' "/sys/fs/cgroup$(group_of "$1")/cgroup.events"; }
+responds() { curl -sf --max-time 5 "127.0.0.1:$1"; }
+
+# Nodes whose parents would notice SIGSTOP: the job of a shell in tmux, the only process of a pane,
+# and the job of a script that is a service. They are paused from this host, and through an agent.
+case_frozen() {
+    start_agent
+    trap 'tmux kill-server; sudo systemctl stop raftq-agent nodes; kill "$server"; cat log' EXIT
+    # shellcheck disable=SC2016 # The node's shell expands them.
+    echo 'echo $$ >$1.pid; exec python3 -m http.server --bind 127.0.0.1 $1' >node
+    tmux new -d \; send-keys 'sh node 7001; touch noticed' Enter \; new-window 'exec sh node 7002'
+    sudo systemd-run --collect --unit nodes --same-dir bash -c 'set -m; sh node 7003; touch noticed'
+    for port in 7001 7002 7003; do
+        soon responds $port
+        group_of $port >$port.group
+    done
+    rules '{ nodes: { a: "127.0.0.1:7001", b: "127.0.0.1:7002", c: "127.0.0.1:7003" }, optional: any }' \
+        '{ node: [a, b, c], do: pause }'
+    for options in '' "${FLEET[*]}"; do
+        # shellcheck disable=SC2086 # One option for each word.
+        attach $ALLOW $options
+        for port in 7001 7002 7003; do soon is_frozen $port; done
+        sudo systemctl daemon-reload
+        for port in 7001 7002 7003; do is_frozen $port || fail "systemd has thawed $port"; done
+        detach 0
+        for port in 7001 7002 7003; do
+            soon responds $port
+            group_of $port | diff $port.group -
+        done
+        [ ! -e noticed ] || fail "a shell has run its next command"
+    done
 }
 
 case_units() {

@@ -105,7 +105,7 @@ impl Hosts {
         host.is_frozen.then(|| host.ask(&Request::CheckFrozen))
     }
 
-    /// The same, and ends that pause.
+    /// Thaws a node, and returns whether its pause has lasted. `None` if it is not frozen.
     pub(super) fn thaw(&self, node: usize) -> Option<Acted> {
         let host = self.of(node)?;
         let mut host = lock(&host);

@@ -273,8 +273,9 @@ impl Foreign {
         {
             signals.may_stop = watcher == Watcher::Possible && frozen.is_err();
         }
-        signals.send(if is_kill { Signal::KILL } else { Signal::TERM })?;
-        self.hosts.thaw(node).transpose()?;
+        let sent = signals.send(if is_kill { Signal::KILL } else { Signal::TERM });
+        // Also after an error, since no rule would end this freeze.
+        sent.and(self.hosts.thaw(node).transpose())?;
         let remark = signals.await_end(is_kill)?;
         let Some(Handle::Unit(unit)) = handle else { return Ok(remark) };
         let hint = format!("unless systemd restarts it, run `sudo systemctl start {unit}`");
