@@ -180,12 +180,17 @@ fn one_invariant_or_guarantee_of_a_built_in_protocol_can_be_switched_off() {
         Some(InvariantState::NotMade("switched off by `unchecked`"))
     );
     assert_eq!(state(Invariant::MajorityElects), Some(InvariantState::Holds(1)));
-    for keys in ["guarantees: { pre_vote_has_next_term: false }", "guarantees: []"] {
+    for keys in [
+        "guarantees: { pre_vote_has_next_term: false }",
+        "guarantees: []",
+        "guarantees: [catch_up_is_visible, response_has_own_term]",
+    ] {
         assert_eq!(with(keys).expect("valid").alarms().len(), 1);
     }
     for keys in [
         "unchecked: [one_vot]",
         "guarantees: [x]",
+        "guarantees: [stores_term_first]",
         "guarantees: { x: true }",
         "guarantees: { index_is_last: true }",
         "framing: http",

@@ -14,6 +14,9 @@ pub(super) fn extended(parser: &mut Parser<'_>) -> Option<Protocol> {
     Some(Protocol { quirks, ..base })
 }
 
+/// Without one of these no response to an append is checked, so a list must not just forget it.
+const BASIC: [&str; 2] = ["catch_up_is_visible", "response_has_own_term"];
+
 impl Parser<'_> {
     /// Reads `guarantees`. A list replaces the `usual` ones, and a map changes some of them.
     pub(super) fn guarantees(&mut self, usual: Guarantees) -> Guarantees {
@@ -26,6 +29,16 @@ impl Parser<'_> {
             })
         } else {
             let listed = self.listed("guarantees", Guarantees::WORDS);
+            let is_dropped = |word: &&str| usual.has(word) && !listed.contains(word);
+            if let Some(dropped) = BASIC.into_iter().find(is_dropped)
+                && let Some(first) = listed.first()
+            {
+                let why = format!(
+                    "a list replaces all guarantees, and without `{dropped}` many invariants are \
+                     untested; write `{{ {first}: true }}` to add one, or `{{ {dropped}: false }}`"
+                );
+                self.wrong::<()>(&at, why);
+            }
             Guarantees::of(|word| listed.contains(&word))
         };
         for [one, other] in [
