@@ -118,10 +118,10 @@ impl<'v> Parser<'v> {
                 return self
                     .wrong(at, "a path has an empty step; write keys with one dot between them");
             } else if is_protobuf {
-                let (number, inner) = self
-                    .proto
-                    .field(of_value.as_deref(), word)
-                    .map_or_else(|why| self.wrong(at, why), Some)?;
+                let field = self.proto.field(of_value.as_deref(), word);
+                let is_untyped = self.proto.fields(of_value.as_deref()).is_empty();
+                self.untyped_names += usize::from(is_untyped && field.is_err());
+                let (number, inner) = field.map_or_else(|why| self.wrong(at, why), Some)?;
                 let fields = self.proto.fields(of_value.as_deref());
                 scalar =
                     fields.iter().find(|it| it.number == number).and_then(|it| it.scalar.clone());

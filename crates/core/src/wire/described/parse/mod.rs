@@ -153,6 +153,8 @@ struct Parser<'v> {
     found: Found,
     claims: claims::Claims,
     mistakes: BTreeSet<Mistake>,
+    /// How many of them are names in a message whose type is unknown.
+    untyped_names: usize,
 }
 
 /// What the kinds of messages have, together.
@@ -281,6 +283,7 @@ fn parse<T>(value: &Value, read: fn(&mut Parser<'_>) -> Option<T>) -> Result<T, 
         found: Found::default(),
         claims: claims::Claims::default(),
         mistakes: BTreeSet::new(),
+        untyped_names: 0,
     };
     let description = read(&mut parser).filter(|_| parser.mistakes.is_empty());
     description.ok_or_else(|| parser.mistakes.into_iter().collect())

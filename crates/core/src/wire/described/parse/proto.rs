@@ -18,8 +18,7 @@ const DEPTH_MAX: i32 = 32;
 const SCALAR: &str = "(scalar)";
 
 /// Part of the mistake of a name in a message whose type is unknown.
-pub(super) const NEEDS_TYPE: &str =
-    "names need `proto` with the file of the message, and its `type`";
+const NEEDS_TYPE: &str = "names need `proto` with the file of the message, and its `type`";
 
 /// Replaces the names of files in `proto` by their texts, so that the description is complete on
 /// any host.

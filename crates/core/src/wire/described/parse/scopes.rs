@@ -1,6 +1,5 @@
 //! Reads where the messages of a frame are, and how their kinds are found.
 
-use super::proto::NEEDS_TYPE;
 use super::{At, Outer, Parser, Types, fields};
 use crate::wire::described::mapping::{Call, Case, Scope, Target};
 use crate::wire::described::path::Root;
@@ -32,12 +31,11 @@ impl<'v> Parser<'v> {
             if call.value.is_object() {
                 self.keys(&call, &[&KEYS, &fields::KEYS, &["request", "response", "answer"]]);
             }
-            let earlier = self.mistakes.clone();
+            let (earlier, untyped_names) = (self.mistakes.clone(), self.untyped_names);
             all.push(self.call(path, &call));
             // Without its method a call has no types, so that each name would be a mistake.
             let has_type = top.get("type").or_else(|| call.get("type")).is_some();
-            let has_names =
-                self.mistakes.difference(&earlier).any(|it| it.why.contains(NEEDS_TYPE));
+            let has_names = self.untyped_names > untyped_names;
             if let Some(why) = self.proto.unknown_method(path).filter(|_| has_names && !has_type) {
                 self.mistakes = earlier;
                 self.wrong::<()>(&call, why);
