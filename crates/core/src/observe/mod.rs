@@ -371,6 +371,11 @@ impl Observer {
         if let Some(why) = why {
             account.doubt(outcome, why);
         }
+        if invariant == Invariant::MajorityCommits
+            && let Some(why) = self.conformance.unexplained_commit()
+        {
+            account.doubt(Outcome::Suspect, why);
+        }
         for (_, why) in doubtful.iter().rev().filter(|(alarm, _)| alarm.invariant == invariant) {
             account.doubt(Outcome::Suspect, why);
         }

@@ -3,7 +3,7 @@
 use super::bounds::{Cluster, Credit, Promise};
 use super::checks::Act;
 use super::repair_state::Repair;
-use super::voters::may_be_unsent;
+use super::unsent_changes::may_be_unsent;
 use super::{Judge, Sent, directory_ids, elections, quorums, repairs};
 use crate::observe::Seen;
 use crate::wire::change::Form;
@@ -125,8 +125,14 @@ fn raise_commit(
     let may_have_removed = quirks.shows_member_changes
         && since.is_some_and(|since| may_be_unsent(since, (sent.seen.at, end.index)));
     cluster.voters.commit(end, commit);
-    let Some(leader) = cluster.leader(term).filter(|_| is_new && !may_have_removed) else { return };
+    let Some(leader) = cluster.leader(term).filter(|_| is_new) else { return };
     let Some((voters, start)) = leader.voters.zip(leader.elected_with) else { return };
+    if may_have_removed {
+        if commit > start.index {
+            judge.expect_change(end.index);
+        }
+        return;
+    }
     if commit <= start.index && commit <= committed_before(cluster, term, quirks) {
         return;
     }

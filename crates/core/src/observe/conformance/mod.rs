@@ -7,6 +7,7 @@
 //! history.rs      the configurations in a log; configuration.rs: one; roster.rs: their members
 //! elections.rs, leaders.rs, followers.rs, quorums.rs   how a message changes all those
 //! repairs.rs      how a leader repairs the log of a restarted follower
+//! unsent_changes.rs   commits that only a later change of members can explain
 //! checks/         the rules, in one list
 //! accusations.rs  they wait here until no message can be missing before them
 //! ```
@@ -33,6 +34,7 @@ mod quorums;
 mod repair_state;
 mod repairs;
 mod roster;
+mod unsent_changes;
 mod voters;
 
 use super::alarm::Context;
@@ -47,6 +49,7 @@ use raftq_common::ledger::Outcome;
 use rustc_hash::{FxHashMap, FxHashSet};
 use std::collections::VecDeque;
 use std::sync::Arc;
+use unsent_changes::UnsentChanges;
 
 /// Limit of the messages that wait for their delivery. The oldest then counts as delivered.
 const WITHHELD_MAX: usize = 4_096;
@@ -78,6 +81,7 @@ struct Judge<'j, 'c> {
     requests: &'j [Request],
     context: &'j mut Context<'c>,
     accusations: &'j mut Accusations,
+    unsent_changes: &'j mut UnsentChanges,
     /// Whether a granted vote may have the term that the voter had before.
     has_old_votes: bool,
     /// Whether the members are taken to change only where the messages show it.
@@ -88,12 +92,22 @@ struct Judge<'j, 'c> {
     outcomes: [Option<Outcome>; Invariant::ALL.len()],
 }
 
+impl Judge<'_, '_> {
+    /// The sender's commit needs a change after this index, unless raftq itself may have made one.
+    fn expect_change(&mut self, end: u64) {
+        if self.knows_members && self.damaged.is_empty() {
+            self.unsent_changes.expect(self.sent, end);
+        }
+    }
+}
+
 /// The model of all groups.
 #[derive(Debug, Default)]
 pub(super) struct Conformance {
     clusters: FxHashMap<Group, Cluster>,
     requests: OpenRequests,
     accusations: Accusations,
+    unsent_changes: UnsentChanges,
     /// Messages that raftq has held or dropped, with what they will do for their receiver.
     withheld: VecDeque<(Sent, Credit)>,
     /// The end of the last gap, and the time of the first message since then.
@@ -165,6 +179,7 @@ impl Conformance {
         self.begun.clear();
         self.requests.begin_again(at);
         self.accusations.withdraw();
+        self.unsent_changes.forget();
         self.withheld.clear();
         self.is_from_start &= !self.has_message;
         (self.began, self.first) = (at, None);
@@ -180,7 +195,7 @@ impl Conformance {
             () if !check.fits(quirks) && quirks.guarantees.catch_up_is_visible => {
                 Some("`response_has_own_term` is not guaranteed")
             }
-            () if !check.fits(quirks) => Some("followers catch up by other messages"),
+            () if !check.fits(quirks) => Some("`catch_up_is_visible` is not guaranteed"),
             () if quirks.followers_pull && invariant == Invariant::LeaderReacts => {
                 Some("followers fetch, and refuse no append")
             }
@@ -192,6 +207,11 @@ impl Conformance {
     pub(super) fn unread_promises(&self) -> Option<&'static str> {
         let stale = self.accusations.has_stale_indexes().then_some(STALE);
         self.requests.is_out_of_step().then_some(UNPAIRED).or(stale)
+    }
+
+    /// Why a commit may have had no majority.
+    pub(super) fn unexplained_commit(&self) -> Option<&'static str> {
+        self.unsent_changes.doubt()
     }
 
     /// Whether most responses do not show what they acknowledge.
@@ -265,6 +285,7 @@ impl Conformance {
             requests: requests.as_deref().unwrap_or_default(),
             context,
             accusations: &mut self.accusations,
+            unsent_changes: &mut self.unsent_changes,
             has_old_votes,
             knows_members: self
                 .is_changing
@@ -277,6 +298,7 @@ impl Conformance {
             Kind::VoteRequest | Kind::PreVoteRequest => elections::request(cluster, &sent, judge),
             Kind::VoteResponse => elections::response(cluster, &sent, judge),
             kind if kind.is_leaders() => {
+                judge.unsent_changes.read(&sent);
                 let end = end_of(seen, quirks);
                 self.requests.ask(Request { seen: Arc::clone(&sent.seen), end, id: 0 }, quirks);
                 leaders::request(cluster, &sent, (end, &seen.entries), judge)

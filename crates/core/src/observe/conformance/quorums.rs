@@ -6,13 +6,11 @@
 use super::bounds::{Cluster, Leader};
 use super::checks::{Act, Tally};
 use super::history::{History, Span};
-use super::voters::{Nodes, may_be_unsent};
+use super::unsent_changes::may_be_in_backlog;
+use super::voters::Nodes;
 use super::{Judge, Sent};
 use crate::membership::TakesEffect;
 use crate::wire::{Entry, Kind};
-
-/// So many entries may wait for a slow follower, with a change behind them.
-const BACKLOG_MAX: u64 = 256;
 
 /// The first message of a leader whose election was watched.
 pub(super) fn lead(cluster: &mut Cluster, term: u64, judge: &mut Judge<'_, '_>) -> Option<()> {
@@ -92,7 +90,8 @@ pub(super) fn commit(
         let history = cluster.leader_mut(term)?.history.as_mut()?;
         let now = (judge.sent.seen.at, history.read);
         let since = *history.short_since.get_or_insert(now);
-        if may_be_unsent(since, now) || now.1 - since.1 < BACKLOG_MAX {
+        if may_be_in_backlog(since, now) {
+            judge.expect_change(now.1);
             return None;
         }
     }

@@ -7,16 +7,7 @@
 
 use crate::membership::{Membership, NodeBits};
 use crate::packet::NodeId;
-use crate::time::Nanos;
 use crate::wire::{Position, Quirks};
-
-/// A leader that has removed a member sends that entry within this time, or so many entries.
-const REMOVAL_SHOWS: (Nanos, u64) = (Nanos::from_secs(1), 16);
-
-/// Whether a leader may not have sent a change yet that it has used since a time and an index.
-pub(super) fn may_be_unsent(since: (Nanos, u64), now: (Nanos, u64)) -> bool {
-    now.0.saturating_sub(since.0) < REMOVAL_SHOWS.0 || now.1 - since.1 < REMOVAL_SHOWS.1
-}
 
 /// A set of nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -94,6 +94,30 @@ fn a_leader_may_use_a_removal_shortly_before_it_sends_it() {
 }
 
 #[test]
+fn a_commit_that_needs_a_removal_is_a_suspect_until_the_leader_sends_that() {
+    let is_suspect = |script: String| {
+        let state = watch(Appended, &script).finish().state_of(Invariant::MajorityCommits);
+        match state.expect("a state") {
+            InvariantState::Holds(_) => false,
+            InvariantState::Open(why) if why.contains("one copy too few") => true,
+            other => panic!("{other:?}"),
+        }
+    };
+    // An entry shows the fourth voter, or else a request for its vote.
+    for (first, asked) in [("whole +n1 +n2 +n3 +n4", ""), ("", "n1>n4 vote 2 last 1/1; ")] {
+        let with = |last, members| {
+            let elected = format!("{asked}n3>n1 granted 2; n2>n1 granted");
+            script(&[(first, &[2, 4]), ("", &[2]), (last, &[2, 3])])
+                .replace("n2>n1 granted", &elected)
+                .replace("members change", members)
+        };
+        assert!(is_suspect(with("", "members")), "{first}");
+        assert!(!is_suspect(with("whole +n1 +n2 +n3", "members")), "{first}");
+    }
+    assert!(!is_suspect(script(&[("whole +n1 +n2 +n3 +n4", &[2, 4]), ("", &[2])])));
+}
+
+#[test]
 fn no_majority_is_demanded_after_a_change_that_was_not_read() {
     assert_eq!(alarms(Applied, &script(&[("unread", &[2]), ("", &[])])), NONE);
 }
