@@ -97,6 +97,22 @@ fn a_check_that_is_listed_only_if_violated_has_to_be_made() {
 }
 
 #[test]
+fn a_read_that_fails_does_not_show_that_a_node_has_caught_up() {
+    let directory = project();
+    let (at, adapter) = (directory.path(), directory.path().join("adapter.yaml"));
+    let text = fs::read_to_string(&adapter).expect("the adapter");
+    fs::write(&adapter, text.split_once("\nextras:").expect("its extras").0).expect("a file");
+    let find = "find: { violates: rejoins, evidence: [read], failed: 5 of 5 }
+rules: [{ node: n1, do: kill, for: 50ms }]";
+    fs::write(at.join("f.yaml"), RESTART.replace("set,", "register,") + find).expect("a find");
+    must_say(at, "retest f.yaml --runs 1", 2, "1 trials in 1 runs have passed");
+    let answers = "answers: &value\n";
+    let refusal = "      - { when: key == 'probe/rejoined', is: not done }\n";
+    edit(&adapter, answers, &[answers, refusal].concat());
+    must_say(at, "retest f.yaml --runs 1", 2, "cannot see whether they have caught up");
+}
+
+#[test]
 fn a_node_that_starts_slowly_does_not_violate_recovers() {
     let directory = project();
     let at = directory.path();

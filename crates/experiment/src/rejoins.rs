@@ -82,6 +82,8 @@ struct Inspection<'a> {
     catch_up: CatchUp,
     /// The members that were back at the last look.
     back: Ledger,
+    /// Whether each of them returned the last write.
+    have_last_write: bool,
 }
 
 impl RunState<'_> {
@@ -106,6 +108,7 @@ impl RunState<'_> {
             is_written: false,
             catch_up: known.catch_up,
             back: Ledger::default(),
+            have_last_write: false,
         };
         let (asked, mut is_announced) = (since(self.epoch), false);
         let behind_since = known.behind_since.map(|at| Nanos::from(at.saturating_sub(self.epoch)));
@@ -191,13 +194,13 @@ impl Inspection<'_> {
             format!("all members ({members}) follow one leader"),
         )
         .with_sources([Source::Status])
-        .with_sources(last_write_source(self.cluster.adapter()))
+        .with_sources(last_write_source(self.cluster.adapter()).filter(|_| self.have_last_write))
     }
 
     /// The members that are not back. Unless the nodes are `asked`, only those without a process.
     fn absences(&mut self, asked: bool, is_late: bool) -> Vec<Absence> {
         let cluster = self.cluster;
-        self.back = Ledger::default();
+        (self.back, self.have_last_write) = (Ledger::default(), true);
         let (mut running, mut all) = (Vec::new(), Vec::new());
         for node in (0..cluster.size()).filter(|&i| cluster.is_member(i)) {
             match cluster.state(node) {
@@ -244,7 +247,7 @@ impl Inspection<'_> {
         all
     }
 
-    fn absence(&self, node: usize, leader: Option<usize>) -> Option<Absence> {
+    fn absence(&mut self, node: usize, leader: Option<usize>) -> Option<Absence> {
         let (roles, name) = (self.cluster.roles(), self.cluster.name(node));
         if roles.fresh(node).is_none() || roles.view(node).at < self.since {
             let has_status = roles.source() == Some(LeaderSource::Status);
@@ -285,9 +288,14 @@ impl Inspection<'_> {
                 source,
                 format!("{name} has not caught up: it is missing the last write"),
             )),
-            // Followers may refuse ordinary reads.
-            _ => is_local
-                .then(|| Absence::Late(source, format!("{name} does not answer local reads"))),
+            _ if is_local => {
+                Some(Absence::Late(source, format!("{name} does not answer local reads")))
+            }
+            // Followers may refuse ordinary reads, which then prove nothing.
+            _ => {
+                self.have_last_write = false;
+                None
+            }
         }
     }
 
