@@ -25,6 +25,9 @@ use std::path::Path;
 pub(super) const FILE: &str = "finds.txt";
 const FILE_MAX: u64 = 1 << 20;
 
+/// After this line of such a file, names are precise. Earlier releases take it for a comment.
+pub(super) const HEADER: &str = "# raftq_finds: 2";
+
 /// Of violations of the same bug, this many keep the directory of their run in any case.
 pub(super) const DIRECTORIES_MAX: usize = 5;
 
@@ -173,9 +176,10 @@ impl ViolatingRun {
     }
 
     /// Whether a line of `--known` means it. A name without a fault stands for all faults.
-    fn is_named(&self, line: &str) -> bool {
+    fn is_named(&self, line: &str, is_precise: bool) -> bool {
         let (what, after) = line.split_once(" after ").unwrap_or((line, &self.after));
-        after == self.after && (self.released_name() == what || is_within(self.what(), what))
+        let is_released = !is_precise && self.released_name() == what;
+        after == self.after && (is_released || is_within(self.what(), what))
     }
 
     /// What hunts up to version 2 have called it: its invariant, or its first check.
@@ -248,9 +252,9 @@ pub(super) fn further_symptoms(shown: &ViolatingRun, all: &[&ViolatingRun]) -> V
     new.map(line).collect()
 }
 
-/// The finds that the user knows, by their names.
+/// The finds that the user knows, by their names, and whether each name is precise.
 #[derive(Debug, Default)]
-pub struct Known(BTreeSet<String>);
+pub struct Known(BTreeMap<String, bool>);
 
 impl Known {
     /// Reads a file with one name on each line. `#` begins a comment. Of a find or a directory
@@ -260,13 +264,14 @@ impl Known {
             Ok(text::decode(input::read(path, FILE_MAX)?)?)
         };
         let is_find = || read().is_ok_and(|it| it.lines().any(|line| line.starts_with("find:")));
-        let text = if path.is_dir() || is_find() {
+        let is_precise = path.is_dir() || is_find();
+        let text = if is_precise {
             let (all, _) = find_file::collect(path, &Replacements::default())?;
             all.into_iter().filter_map(|it| Some(it.find.name? + "\n")).collect()
         } else {
             read().map_err(|e| Error::input(format!("{}: {e}", path.display())))?
         };
-        Self::parse(&text).map_err(|(number, line)| {
+        Self::parse(&text, is_precise).map_err(|(number, line)| {
             Error::input_with_hint(
                 format!("{}:{number}: `{}` is no find", path.display(), text::shown(&line)),
                 format!("copy its line from the {FILE} of a hunt, such as `durable after kill`"),
@@ -274,32 +279,34 @@ impl Known {
         })
     }
 
-    fn parse(text: &str) -> Result<Self, (usize, String)> {
-        let mut all = BTreeSet::new();
+    fn parse(text: &str, mut is_precise: bool) -> Result<Self, (usize, String)> {
+        let mut all = BTreeMap::new();
         for (number, line) in (1..).zip(text.replace("\r\n", "\n").split(['\n', '\r'])) {
+            is_precise |= line.split_whitespace().eq(HEADER.split(' '));
             let line = line.split('#').next().unwrap_or_default().to_lowercase();
             let words: Vec<&str> = line.split_whitespace().collect();
-            match words[..] {
-                [] => {}
-                [_] => drop(all.insert(words.join(" "))),
+            let name = match words[..] {
+                [] => continue,
+                [what] => what.into(),
                 [what, "after", fault] if !faults_of(fault).is_empty() => {
-                    all.insert(format!("{what} after {}", faults_of(fault)[0]));
+                    format!("{what} after {}", faults_of(fault)[0])
                 }
                 _ => return Err((number, words.join(" "))),
-            }
+            };
+            all.entry(name).or_insert(is_precise);
         }
         Ok(Self(all))
     }
 
     /// Those that are the name of none of these violations.
     pub(super) fn unmatched(&self, all: &[ViolatingRun]) -> Vec<&str> {
-        let is_found = |name: &&str| all.iter().any(|it| it.is_named(name));
-        self.0.iter().map(String::as_str).filter(|name| !is_found(name)).collect()
+        let is_found = |name: &&str| all.iter().any(|run| run.is_named(name, self.0[*name]));
+        self.0.keys().map(String::as_str).filter(|name| !is_found(name)).collect()
     }
 
     /// Whether a violation is among them.
     pub(super) fn has(&self, found: &ViolatingRun) -> bool {
-        self.0.iter().any(|line| found.is_named(line))
+        self.0.iter().any(|(line, is_precise)| found.is_named(line, *is_precise))
     }
 }
 
@@ -376,21 +383,24 @@ mod tests {
         for (line, expected) in [
             ("processes:a.py:load after kill", [1, 0, 0, 0, 0]),
             ("recovers after kill", [1, 1, 1, 0, 0]),
+            ("# raftq_finds: 2 \r\nrecovers after kill", [0, 0, 1, 0, 0]),
+            ("recovers after kill\n# raftq_finds: 2\nrecovers after kill", [1, 1, 1, 0, 0]),
             ("terms_hold after first_start", [0, 0, 0, 1, 0]),
             ("nothing_stored", [0, 0, 0, 1, 1]),
         ] {
-            let known = Known::parse(line).expect(line);
+            let known = Known::parse(line, false).expect(line);
             assert_eq!(all.each_ref().map(|it| u8::from(known.has(it))), expected, "{line}");
         }
     }
 
     #[test]
     fn a_known_find_covers_only_its_own_fault() {
-        let known = Known::parse("# ours\r\n Durable  after crash # 12\r\nwatch\r\n").expect("it");
+        let known =
+            Known::parse("# ours\r\n Durable  after crash # 12\r\nwatch\r\n", false).expect("it");
         let has = |check, after| known.has(&found(check, "", after));
         assert!(has("durable", "kill") && has("watch", "clock") && has("watch", ""));
         assert!(!has("durable", "power_failure") && !has("durable", ""));
         assert_eq!(known.unmatched(&[found("watch", "", "late")]), ["durable after kill"]);
-        assert_eq!(Known::parse("a\nb after kil").err(), Some((2, "b after kil".into())));
+        assert_eq!(Known::parse("a\nb after kil", false).err(), Some((2, "b after kil".into())));
     }
 }

@@ -164,7 +164,10 @@ impl State {
                 |(key, all): (String, Vec<&ViolatingRun>)| format!("{key}  # {}", all[0].name);
             let lines =
                 finds::by_bug(&self.found).into_iter().map(|it| whole_line(&line(it)) + "\n");
-            write(&out.join(finds::FILE), &lines.collect::<String>())?;
+            // A resumed hunt may still have the names of an earlier release.
+            let is_precise = self.found.iter().all(|run| !run.symptoms.is_empty());
+            let header = (is_precise && lines.len() > 0).then(|| format!("{}\n", finds::HEADER));
+            write(&out.join(finds::FILE), &header.into_iter().chain(lines).collect::<String>())?;
         }
         write(&out.join(STATE), &serde_json::to_string_pretty(self).unwrap_or_default())
     }
