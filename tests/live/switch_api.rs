@@ -12,7 +12,7 @@ use std::fs::{self, Permissions};
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::os::unix::fs::PermissionsExt;
-use std::os::unix::net::UnixStream;
+use std::os::unix::net::{UnixListener, UnixStream};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, Output};
@@ -299,6 +299,16 @@ fn the_socket_goes_with_a_killed_raftq_and_with_its_guardian_by_clean() {
     assert!(path.exists());
     let refused = command(&raftq, &["list"]);
     assert!(text(&refused.stderr).contains("no raftq runs"), "{}", text(&refused.stderr));
+    // The socket may also outlive raftq for a moment.
+    fs::remove_file(&path).expect("it is left");
+    let listener = UnixListener::bind(&path).expect("its path");
+    let closing = std::thread::spawn(move || {
+        let connection = listener.accept().expect("a client");
+        drop((listener, connection));
+    });
+    let refused = command(&raftq, &["list"]);
+    assert!(text(&refused.stderr).contains("no raftq runs"), "{}", text(&refused.stderr));
+    closing.join().expect("it was asked");
     let clean = Command::new(RAFTQ).env("RAFTQ_RUN_DIR", raftq.file("run")).arg("clean").output();
     let clean = clean.expect("raftq runs");
     assert!(clean.status.success(), "{}", text(&clean.stdout));

@@ -69,7 +69,9 @@ pub fn find(command: &str, run: Option<&str>) -> Result<PathBuf, Failed> {
     let mut living = Vec::new();
     for (id, path) in all.into_iter().filter(|(id, _)| run.is_none_or(|run| run == id)) {
         let question = Question { method: "GET", target: "/v1/status", body: None };
-        match client::ask(&path, &question, SOON) {
+        let ask = || client::ask(&path, &question, SOON);
+        // A socket that is closed breaks the connections in its backlog, and refuses the next one.
+        match ask().or_else(|e| if e.kind() == io::ErrorKind::TimedOut { Err(e) } else { ask() }) {
             Ok((_, body)) => {
                 let status: Value = serde_json::from_slice(&body).unwrap_or_default();
                 living.push((id, path, who(&status)));
