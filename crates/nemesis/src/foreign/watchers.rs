@@ -93,6 +93,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs root and python3; make test runs it"]
     fn live_another_parent_shows_by_what_it_does() {
         let sees = |before: &str, wait: &str| {
             let start = format!("subprocess.Popen(shlex.split({JOB:?}), preexec_fn=os.setpgrp)");
