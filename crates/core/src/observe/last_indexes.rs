@@ -8,12 +8,15 @@ const RISES_MIN: u8 = 4;
 
 /// What the acknowledgements of one kind have shown about that field.
 #[derive(Clone, Copy, Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "each is an observation of its own")]
 pub(super) struct LastIndexes {
     /// A value was before the end of its append, or beyond all that the leader has sent.
     pub(super) differs_from_match: bool,
     /// One has reached the end of what was sent, so they do not count from another origin.
     reaches_end: bool,
-    /// One was before the entry that its append follows, as a commit index often is.
+    /// One was an entry that no leader had committed, so they are no commit indexes.
+    precedes_commit: bool,
+    /// One was before the entry that its append follows.
     lags: bool,
     rises: u8,
     highest: u64,
@@ -40,6 +43,7 @@ impl LastIndexes {
         let is_beyond = index > end.saturating_add(1).max(commit);
         self.differs_from_match |= is_beyond || (index > 0 && Some(index) < least_end);
         self.reaches_end |= (1..=index).contains(&end);
+        self.precedes_commit |= index > commit && index <= end;
         self.lags |= Some(index) < least_previous;
         if index > self.highest && [previous, end].contains(&index) {
             (self.rises, self.highest) = (self.rises.saturating_add(1), index);
@@ -47,6 +51,7 @@ impl LastIndexes {
     }
 
     pub(super) const fn is_believed(self) -> bool {
-        self.differs_from_match && self.reaches_end && !self.lags && self.rises >= RISES_MIN
+        let follows_log = self.reaches_end && !self.lags && self.rises >= RISES_MIN;
+        follows_log && self.differs_from_match && self.precedes_commit
     }
 }
