@@ -2,9 +2,8 @@
 
 use crate::editable_scenario::EditableScenario;
 use crate::needs;
-use crate::stretch::STRETCHES;
 use crate::symptom::word;
-use crate::{survivable, yaml};
+use crate::{stretch, survivable, yaml};
 use raftq_common::Error;
 use raftq_common::check::CheckName;
 use raftq_common::text::shown;
@@ -115,7 +114,7 @@ fn stretched(find: &Find, written: &EditableScenario, meant: &Scenario) -> Vec<E
     if [Available, Downtime, Elections].iter().any(measures_faults) {
         return Vec::new();
     }
-    let all = STRETCHES.iter().map(|stretch| stretch.apply(written, meant));
+    let all = stretch::runs(written, meant).into_iter();
     all.filter(|scenario| yaml::load(&scenario.json()).is_ok()).collect()
 }
 
@@ -197,7 +196,8 @@ mod tests {
         let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../finds");
         let (all, _) = collect(&directory, &Replacements::default()).expect("the finds");
         for file in all {
-            assert_eq!(file.stretched.len(), STRETCHES.len(), "{}", file.path.display());
+            let rounds: u64 = file.stretched.iter().map(stretch::rounds_of).sum();
+            assert!(file.stretched.len() >= 3 && rounds >= 8, "{}", file.path.display());
         }
     }
 }

@@ -176,6 +176,20 @@ fn a_bug_that_only_longer_faults_show_is_not_fixed() {
 }
 
 #[test]
+fn a_bug_that_shows_in_only_one_of_eight_longer_runs_is_not_fixed() {
+    let file = find_of(ON_WIRE, true);
+    for failing in 1..=8 {
+        let (mut series, mut longer) = (Series::new(&file, 1, None), 0);
+        while let Some(planned) = series.start() {
+            longer += u32::from(planned.is_stretched);
+            let run = if longer == failing { Run::with(ON_WIRE) } else { Run::default() };
+            series.count(&planned, &run.ended()).expect("valid input");
+        }
+        assert_eq!(series.tally.verdict(), Verdict::StillThere, "run {failing}");
+    }
+}
+
+#[test]
 fn a_weaker_promise_is_no_fix() {
     let (violates, promised) = (vec!["linearizable".into()], vec![Operation::Read]);
     let (find, mut summary) =

@@ -8,27 +8,45 @@ use std::time::Duration;
 
 /// By how much a run is stretched.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Stretch {
+struct Stretch {
     /// What is added to each duration. All durations of a round together get about twice that.
     each: Duration,
     /// What is added to the timeouts of the clients.
     timeout: Duration,
+    /// How often the faults are repeated, in one run or in several.
+    rounds: u64,
 }
 
 /// Only clients that wait see a late response, and only those that give up reach other nodes.
-pub(crate) const STRETCHES: [Stretch; 3] =
-    [Stretch::seconds(3, 3), Stretch::seconds(6, 0), Stretch::seconds(12, 6)];
+/// A bug that shows in every second round passes these eight in 1 of 256 cases.
+const STRETCHES: [Stretch; 3] =
+    [Stretch::new(3, 3, 5), Stretch::new(6, 0, 2), Stretch::new(12, 6, 1)];
 
-/// A run keeps as many rounds as are stretched by this much in all, and at least one.
-const ROUNDS_FOR: Duration = Duration::from_secs(12);
+/// The scenario of each stretched run. Those that only repeat an earlier one come last.
+pub(crate) fn runs(written: &EditableScenario, meant: &Scenario) -> Vec<EditableScenario> {
+    let (mut first, mut repeated) = (Vec::new(), Vec::new());
+    for stretch in STRETCHES {
+        let scenario = stretch.apply(written, meant);
+        repeated
+            .extend((1..stretch.rounds.div_ceil(rounds_of(&scenario))).map(|_| scenario.clone()));
+        first.push(scenario);
+    }
+    first.extend(repeated);
+    first
+}
+
+pub(crate) fn rounds_of(scenario: &EditableScenario) -> u64 {
+    scenario.rounds.as_ref().and_then(Count::get).unwrap_or(1).max(1)
+}
 
 impl Stretch {
-    const fn seconds(each: u64, timeout: u64) -> Self {
-        Self { each: Duration::from_secs(each), timeout: Duration::from_secs(timeout) }
+    /// The durations are in seconds.
+    const fn new(each: u64, timeout: u64, rounds: u64) -> Self {
+        Self { each: Duration::from_secs(each), timeout: Duration::from_secs(timeout), rounds }
     }
 
     /// Stretches a scenario. Its faults keep their order, and its checks their limits.
-    pub(crate) fn apply(self, written: &EditableScenario, meant: &Scenario) -> EditableScenario {
+    fn apply(self, written: &EditableScenario, meant: &Scenario) -> EditableScenario {
         let mut scenario = written.clone();
         if scenario.rules.is_empty() && scenario.phases.is_empty() {
             self.lengthen_steps(&mut scenario);
@@ -46,12 +64,12 @@ impl Stretch {
         let waits = u32::try_from(episodes::waits(&scenario.steps).count()).unwrap_or(u32::MAX);
         let each = self.each * 2 / waits.max(2);
         episodes::change_waits(&mut scenario.steps, |wait| wait + each);
-        let added = each * waits.max(1);
-        let affordable = ROUNDS_FOR.as_secs() / added.as_secs().max(1);
-        let rounds = scenario.rounds.as_ref().and_then(Count::get);
-        scenario.rounds = rounds.map(|rounds| Count::of(rounds.min(affordable).max(1)));
+        // No run gets more rounds than the find has, since its steps may not allow that.
+        let rounds = rounds_of(scenario).min(self.rounds);
+        scenario.rounds = scenario.rounds.as_ref().map(|_| Count::of(rounds));
+        let added = each * waits.max(1) * u32::try_from(rounds).unwrap_or(1);
         if let Some(lasts) = &mut scenario.lasts {
-            lasts.change(|lasts| lasts + added.max(ROUNDS_FOR));
+            lasts.change(|lasts| lasts + added);
         }
     }
 
@@ -63,7 +81,7 @@ impl Stretch {
             let period = ms(&rule.every).max(ms(&rule.after) + ms(&rule.lasts));
             period.saturating_mul(times).saturating_add(ms(&rule.at))
         };
-        let rounds = scenario.rounds.as_ref().and_then(Count::get).unwrap_or(1);
+        let rounds = rounds_of(scenario);
         let ends = [
             scenario.rules.iter().map(end_of).max().unwrap_or(0),
             scenario.phases.iter().map(end_of).sum(),
@@ -108,7 +126,7 @@ mod tests {
         };
         let longer = stretched(json!({ "steps": steps("210ms", "1s"), "rounds": 9 }));
         assert_eq!(longer["steps"], steps("3210ms", "4s"));
-        assert_eq!([&longer["rounds"], &longer["load"][0]["timeout"]], ["2", "3160ms"]);
+        assert_eq!([&longer["rounds"], &longer["load"][0]["timeout"]], ["5", "3160ms"]);
     }
 
     #[test]

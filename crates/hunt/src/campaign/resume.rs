@@ -22,7 +22,7 @@ const RETEST_MIN: Duration = Duration::from_secs(60);
 const RETEST_MAX: Duration = Duration::from_secs(300);
 
 /// What a find that can become fixed gets in addition, for its stretched runs.
-const STRETCHING: Duration = Duration::from_secs(60);
+const STRETCHING: Duration = Duration::from_secs(120);
 
 impl Hunt {
     /// Takes over the names that `shrink` has given, and retests all finds of another program.
