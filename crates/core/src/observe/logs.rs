@@ -162,7 +162,7 @@ impl Logs {
         sender: Sender,
         before: Option<Arc<Seen>>,
         keep: &mut SharedMessage<'_>,
-        context: &Context<'_>,
+        context: &mut Context<'_>,
     ) -> bool {
         let Sender { voter, place, term } = sender;
         let seen = keep.seen;
@@ -197,8 +197,29 @@ impl Logs {
             let beyond = beyond
                 .and_then(|to| state.was_beyond(to, term, seen.at.saturating_sub(error)).cloned());
             self.deposed.append(term, before, beyond, has_learnt, keep);
+            self.compare_later_entries(store, term, keep, context);
         }
         true
+    }
+
+    /// A deposed leader may itself have created an entry in the term of its successor.
+    fn compare_later_entries(
+        &mut self,
+        store: &Store,
+        term: u64,
+        keep: &mut SharedMessage<'_>,
+        context: &mut Context<'_>,
+    ) {
+        let seen = keep.seen;
+        for entry in seen.entries.iter().filter(|entry| entry.at.term > term) {
+            let facts = store.at(self.id, entry.at.index);
+            let mut same = facts.iter().filter(|fact| fact.term == entry.at.term);
+            if let Some((known, earlier)) = same.find_map(|fact| Some((fact.hash?, &fact.seen))) {
+                self.contents.compare(entry.at, [known, entry.hash], earlier, keep, context);
+            } else {
+                context.alarms.record(Invariant::LogMatching, Outcome::Unknown);
+            }
+        }
     }
 
     /// Records that the leader of `leader_term` has this entry.

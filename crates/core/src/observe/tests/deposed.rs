@@ -43,6 +43,16 @@ fn an_append_in_the_old_term_that_is_accepted_can_lose_data() {
 }
 
 #[test]
+fn its_entry_of_the_successors_term_has_to_be_that_of_the_successor() {
+    let alarms = |entry: &str| {
+        let late = format!("{DEPOSED}n1>n2 append 3 at 1/3 + {entry} commit 1");
+        watch(&late).alarms().iter().map(|alarm| alarm.invariant).collect::<Vec<_>>()
+    };
+    assert!(alarms("2/5").is_empty());
+    assert_eq!(alarms("2/5x"), [Invariant::LogMatching]);
+}
+
+#[test]
 fn its_successors_commit_index_shows_it_on_an_old_connection() {
     let late = format!("{DEPOSED}n1>n2 append 3 at 0/0 + 1/3 commit 2");
     let harmless = warned(&format!("{late}\nn2>n1 took 3 1"));
