@@ -197,7 +197,10 @@ mod tests {
         let (all, _) = collect(&directory, &Replacements::default()).expect("the finds");
         for file in all {
             let rounds: u64 = file.stretched.iter().map(stretch::rounds_of).sum();
-            assert!(file.stretched.len() >= 3 && rounds >= 8, "{}", file.path.display());
+            let kinds: std::collections::BTreeSet<_> =
+                file.stretched.iter().map(|scenario| scenario.json().to_string()).collect();
+            assert_eq!(kinds.len(), 3, "{}", file.path.display());
+            assert!(rounds >= 8, "{}", file.path.display());
         }
     }
 }

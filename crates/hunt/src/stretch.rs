@@ -18,7 +18,7 @@ struct Stretch {
 }
 
 /// Only clients that wait see a late response, and only those that give up reach other nodes.
-/// A bug that shows in every second round passes these eight in 1 of 256 cases.
+/// With the trigger in all eight rounds, a bug that shows in half of them passes 1 in 256 times.
 const STRETCHES: [Stretch; 3] =
     [Stretch::new(3, 3, 5), Stretch::new(6, 0, 2), Stretch::new(12, 6, 1)];
 
