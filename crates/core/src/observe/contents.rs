@@ -21,6 +21,9 @@ const UNLISTED: &str = "two entries differ in a field that may not be content; s
                         and add that field to `hash` or `ignore` in the description (for a map \
                         in protobuf, add `proto`)";
 
+const UNATTRIBUTED: &str =
+    "two entries differ, and one is from a process that may have lost its data; see the warning";
+
 /// Two appends with different content for one entry.
 #[derive(Debug)]
 struct Difference {
@@ -65,10 +68,13 @@ impl Contents {
         if context.quirks.hashes_show_order && may_be_one_entry(known, hash) {
             let why = if context.quirks.hashes_show_unlisted { UNLISTED } else { REORDERED };
             context.alarms.doubt(Invariant::LogMatching, Outcome::Suspect, why);
-            difference.warn(context);
+            difference.warn("; its content may be the same", context);
         } else if is_excused {
             context.alarms.record(Invariant::LogMatching, Outcome::Excused);
             self.excused.entry(receivers).or_insert(difference);
+        } else if difference.may_be_of_lost_data(context) {
+            context.alarms.doubt(Invariant::LogMatching, Outcome::Suspect, UNATTRIBUTED);
+            difference.warn("; a sender had ended, and may have returned without data", context);
         } else {
             let hint = Variation::Witnesses.hint(self.may_differ(receivers), context.quirks);
             difference.raise(hint, context);
@@ -90,11 +96,18 @@ impl Difference {
         });
     }
 
-    fn warn(&self, context: &mut Context<'_>) {
+    /// Whether a sender may have lost its data, although no such loss is known.
+    fn may_be_of_lost_data(&self, context: &Context<'_>) -> bool {
+        let appends = self.appends.each_ref().map(|seen| &**seen);
+        appends.iter().any(|seen| context.lives.place(seen).life.is_none())
+            && !context.alarms.losses.explain(Invariant::LogMatching, &appends)
+    }
+
+    fn warn(&self, end: &str, context: &mut Context<'_>) {
         let Context { alarms, names, .. } = context;
         if alarms.unproven.is_none() && alarms.quirks.checks(Invariant::LogMatching) {
             let evidence = self.appends.iter().map(|seen| Seen::clone(seen)).collect();
-            let said = self.text(names, "; its content may be the same");
+            let said = self.text(names, end);
             let alarm = Alarm::new(Invariant::LogMatching, evidence, said);
             alarms.unproven = Some(Alarm { key: (self.at.index, self.at.term), ..alarm });
         }

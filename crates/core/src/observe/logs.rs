@@ -30,7 +30,8 @@
 //! # Deposed leaders
 //!
 //! A message that a member sends in a term that it has left proves nothing about the log that it
-//! had in that term: see `deposed.rs`.
+//! had in that term: see `deposed.rs`. Only the content of its entries is compared and kept, since
+//! an index and a term identify an entry whoever sends it.
 
 use super::alarm::{Context, Invariant};
 use super::alarm_text::{AT, Sentence};
@@ -38,7 +39,7 @@ use super::contents::Contents;
 use super::deposed::Deposed;
 use super::group::{GroupState, Voter};
 use super::incarnations::Place;
-use super::store::{Fact, Store};
+use super::store::{Fact, NO_LEADER, Store};
 use super::{Seen, SharedMessage, alarm_text};
 use crate::time::Nanos;
 use crate::wire::{Kind, Member, Position, Way};
@@ -96,6 +97,7 @@ pub(super) struct Logs {
 /// The sender of a message, as the leader of a term.
 #[derive(Clone, Copy)]
 pub(super) struct Sender {
+    pub(super) member: Member,
     pub(super) voter: Voter,
     pub(super) place: Place,
     pub(super) term: u64,
@@ -114,24 +116,39 @@ impl Logs {
         Self { id, ..Self::default() }
     }
 
-    /// Reads an append or a snapshot that the leader of a term sends.
+    /// Reads an append or a snapshot that the leader of a term sends. `before` is a message of a
+    /// later term that it had sent in the same direction. Late snapshots are not recorded: they
+    /// contain only committed entries, so they cannot lose anything.
     pub(super) fn receive(
         &mut self,
         state: &GroupState,
         store: &mut Store,
-        member: Member,
-        term: u64,
+        sender: Sender,
+        before: Option<Arc<Seen>>,
         keep: &mut SharedMessage<'_>,
         context: &mut Context<'_>,
     ) {
+        let seen = keep.seen;
+        let before = before.or_else(|| self.deposed_before(state, store, sender, seen, context));
+        if before.is_none() && positions(seen).all(|at| at.term <= sender.term) {
+            self.receive_from_leader(state, store, sender, keep, context);
+        } else if seen.message.kind == Kind::Append {
+            self.receive_late(state, store, sender.term, before, keep, context);
+        }
+    }
+
+    fn receive_from_leader(
+        &mut self,
+        state: &GroupState,
+        store: &mut Store,
+        Sender { member, term, .. }: Sender,
+        keep: &mut SharedMessage<'_>,
+        context: &mut Context<'_>,
+    ) {
+        count_unlisted(keep.seen, context);
         let message = &keep.seen.message;
         let entries = keep.seen.entries.iter().map(|entry| (entry.at, Some(entry.hash)));
         let stated = message.previous.into_iter().map(|at| (at, None)).chain(entries);
-        if context.quirks.is_described && keep.seen.entries.len() < message.entries as usize {
-            for invariant in OF_ENTRIES {
-                context.alarms.record(invariant, Outcome::Unknown);
-            }
-        }
         let mut end = 0;
         for (at, hash) in stated {
             end = end.max(at.index);
@@ -152,73 +169,94 @@ impl Logs {
         }
     }
 
-    /// Whether the leader of a term sends this after it was deposed. `before` is a message of a
-    /// later term that it had sent in the same direction. Late snapshots are not recorded: they
-    /// contain only committed entries, so they cannot lose anything.
-    pub(super) fn is_late(
-        &mut self,
+    /// A message on another connection that shows the sender in a later term before it sent this.
+    fn deposed_before(
+        &self,
         state: &GroupState,
         store: &Store,
-        sender: Sender,
-        before: Option<Arc<Seen>>,
-        keep: &mut SharedMessage<'_>,
-        context: &mut Context<'_>,
-    ) -> bool {
-        let Sender { voter, place, term } = sender;
-        let seen = keep.seen;
-        let Seen { message, entries, .. } = seen;
-        let stated = || message.previous.into_iter().chain(entries.iter().map(|entry| entry.at));
-        let has_later = stated().any(|at| at.term > term);
-        // A message is sent after its connection was opened.
+        Sender { voter, place, term, .. }: Sender,
+        seen: &Seen,
+        context: &Context<'_>,
+    ) -> Option<Arc<Seen>> {
         // Of two times on different hosts, the earlier one is certain only beyond their error.
         let error = context.lives.error;
         let left_before =
             |at: Nanos| state.left_behind(voter, place, term, at.saturating_sub(error)).cloned();
-        let is_of_later_term =
-            |index: u64| store.at(self.id, index).iter().any(|fact| fact.term > term);
         // On an older connection it is late if only a successor has an entry at its commit index.
         let is_successors = |commit: u64| {
-            stated().all(|at| at.index < commit)
+            positions(seen).all(|at| at.index < commit)
                 && store.of_leader(self.id, commit, term).is_none()
-                && is_of_later_term(commit)
+                && store.has_later_term(self.id, commit, term)
         };
-        let before = before
-            .or_else(|| left_before(seen.opened?))
-            .or_else(|| left_before(seen.at).filter(|_| message.commit.is_some_and(is_successors)));
-        if before.is_none() && !has_later {
-            return false;
-        }
-        if message.kind == Kind::Append {
-            let of_leader = |at: Position| store.of_leader(self.id, at.index, term);
-            let has_learnt = has_later
-                || stated().any(|at| of_leader(at).is_some_and(|fact| fact.term != at.term))
-                || message.commit.is_some_and(is_of_later_term);
-            let beyond = seen.to.filter(|_| !context.lives.any_wiped());
-            let beyond = beyond
-                .and_then(|to| state.was_beyond(to, term, seen.at.saturating_sub(error)).cloned());
-            self.deposed.append(term, before, beyond, has_learnt, keep);
-            self.compare_later_entries(store, term, keep, context);
-        }
-        true
+        // A message is sent after its connection was opened.
+        seen.opened.and_then(left_before).or_else(|| {
+            left_before(seen.at).filter(|_| seen.message.commit.is_some_and(is_successors))
+        })
     }
 
-    /// A deposed leader may itself have created an entry in the term of its successor.
-    fn compare_later_entries(
+    /// Reads an append that a deposed leader sends in its old term.
+    fn receive_late(
         &mut self,
-        store: &Store,
+        state: &GroupState,
+        store: &mut Store,
         term: u64,
+        before: Option<Arc<Seen>>,
         keep: &mut SharedMessage<'_>,
         context: &mut Context<'_>,
     ) {
         let seen = keep.seen;
-        for entry in seen.entries.iter().filter(|entry| entry.at.term > term) {
-            let facts = store.at(self.id, entry.at.index);
-            let mut same = facts.iter().filter(|fact| fact.term == entry.at.term);
-            if let Some((known, earlier)) = same.find_map(|fact| Some((fact.hash?, &fact.seen))) {
-                self.contents.compare(entry.at, [known, entry.hash], earlier, keep, context);
-            } else {
-                context.alarms.record(Invariant::LogMatching, Outcome::Unknown);
+        let is_learnt = |at: Position| {
+            let own = store.of_leader(self.id, at.index, term);
+            at.term > term || own.is_some_and(|fact| fact.term != at.term)
+        };
+        let has_learnt = positions(seen).any(is_learnt)
+            || seen
+                .message
+                .commit
+                .is_some_and(|commit| store.has_later_term(self.id, commit, term));
+        let sent = seen.at.saturating_sub(context.lives.error);
+        let beyond = seen.to.filter(|_| !context.lives.any_wiped());
+        let beyond = beyond.and_then(|to| state.was_beyond(to, term, sent).cloned());
+        self.deposed.append(term, before, beyond, has_learnt, keep);
+        self.receive_contents(store, keep, context);
+    }
+
+    /// Reads an append that proves nothing about a leader's log.
+    pub(super) fn receive_contents(
+        &mut self,
+        store: &mut Store,
+        keep: &mut SharedMessage<'_>,
+        context: &mut Context<'_>,
+    ) {
+        let seen = keep.seen;
+        count_unlisted(seen, context);
+        for entry in seen.entries.iter().filter(|entry| entry.at.term > 0) {
+            self.state_content(store, entry.at, entry.hash, keep, context);
+        }
+    }
+
+    /// Records the content of an entry, which may be in no leader's log.
+    fn state_content(
+        &mut self,
+        store: &mut Store,
+        at: Position,
+        hash: u64,
+        keep: &mut SharedMessage<'_>,
+        context: &mut Context<'_>,
+    ) {
+        if store.may_have_forgotten(self.id, at.index) {
+            context.alarms.record(Invariant::LogMatching, Outcome::Unknown);
+        }
+        let mut is_new = true;
+        for fact in store.at(self.id, at.index).iter().filter(|fact| fact.term == at.term) {
+            if let Some(known) = fact.hash {
+                is_new &= known != hash;
+                self.contents.compare(at, [known, hash], &fact.seen, keep, context);
             }
+        }
+        if is_new {
+            let (term, hash, seen) = (at.term, Some(hash), keep.arc());
+            store.add(self.id, at.index, Fact { term, hash, leader_term: NO_LEADER, seen });
         }
     }
 
@@ -435,6 +473,20 @@ impl Logs {
         }
         self.rising.insert(way, LastCommit { term, member, commit, seen: keep.arc() });
     }
+}
+
+/// Counts an append of which a description has not listed all entries.
+fn count_unlisted(seen: &Seen, context: &mut Context<'_>) {
+    if context.quirks.is_described && seen.entries.len() < seen.message.entries as usize {
+        for invariant in OF_ENTRIES {
+            context.alarms.record(invariant, Outcome::Unknown);
+        }
+    }
+}
+
+/// The previous entry of a message, and its entries.
+fn positions(seen: &Seen) -> impl Iterator<Item = Position> + '_ {
+    seen.message.previous.into_iter().chain(seen.entries.iter().map(|entry| entry.at))
 }
 
 /// Raises an alarm: a leader has raised its commit index to an entry of an earlier term.

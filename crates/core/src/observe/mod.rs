@@ -391,13 +391,25 @@ impl Observer {
     }
 
     /// Counts a message whose sender or term is unknown.
-    fn skip(&mut self, Seen { message, .. }: &Seen) {
+    fn skip(&mut self, seen @ Seen { message, .. }: &Seen) {
         let is_vote = message.kind == Kind::VoteResponse && message.granted != Some(false);
         if is_vote || message.kind == Kind::VoteRequest {
             self.alarms.record(Invariant::OneVote, Outcome::Unknown);
         } else if matches!(message.kind, Kind::Append | Kind::Heartbeat) {
             self.alarms.record(Invariant::ElectionSafety, Outcome::Unknown);
         }
+        if message.kind != Kind::Append || message.entries == 0 {
+            return;
+        }
+        // Who has sent an entry matters only if data was lost.
+        let Self { names, lives, alarms, quirks, index, groups, store, .. } = self;
+        let id = adopted_term(message).and_then(|_| index.get(&message.group));
+        let Some(id) = id.filter(|_| !lives.any_wiped()) else {
+            return alarms.record(Invariant::LogMatching, Outcome::Unknown);
+        };
+        let context = &mut Context { names, lives, alarms, quirks: *quirks };
+        let (_, logs) = &mut groups[*id as usize];
+        logs.receive_contents(store, &mut SharedMessage { seen, arc: None }, context);
     }
 
     /// Whether the declared quorums are too small for the nodes of a group.
@@ -491,10 +503,8 @@ impl Observer {
                 }
                 let replicates = matches!(kind, Kind::Append | Kind::Snapshot);
                 if replicates && state.is_leader(leader, term) {
-                    let sender = Sender { voter, place, term };
-                    if !logs.is_late(state, &self.store, sender, before, &mut keep, context) {
-                        logs.receive(state, &mut self.store, leader, term, &mut keep, context);
-                    }
+                    let sender = Sender { member: leader, voter, place, term };
+                    logs.receive(state, &mut self.store, sender, before, &mut keep, context);
                 } else if message.entries > 0 && !context.alarms.losses.has_term(group, term) {
                     let why = "the entries of a second leader in a term were not compared";
                     context.alarms.doubt(Invariant::LogMatching, Outcome::Missing, why);

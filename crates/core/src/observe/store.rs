@@ -24,6 +24,9 @@ const FACT_BYTES: usize = size_of::<Fact>() + 16;
 /// Limit of statements about one index. In a healthy cluster each leader that mentions it adds one.
 const FACTS_MAX: usize = 8;
 
+/// The `leader_term` of a statement that is about an entry's content only. Terms begin at 1.
+pub(super) const NO_LEADER: u64 = 0;
+
 /// The log of the leader of `leader_term` has an entry of `term` at an index.
 #[derive(Clone, Debug)]
 pub(super) struct Fact {
@@ -68,6 +71,11 @@ impl Store {
     /// The statement of a term's leader about an index.
     pub(super) fn of_leader(&self, group: u32, index: u64, leader_term: u64) -> Option<&Fact> {
         self.at(group, index).iter().find(|fact| fact.leader_term == leader_term)
+    }
+
+    /// Whether an entry of a term after this one is known at an index.
+    pub(super) fn has_later_term(&self, group: u32, index: u64, term: u64) -> bool {
+        self.at(group, index).iter().any(|fact| fact.term > term)
     }
 
     /// Whether a limit may have removed a statement about an index.

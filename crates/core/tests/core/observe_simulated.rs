@@ -273,6 +273,30 @@ fn altered_entries_are_caught() {
 }
 
 #[test]
+fn two_contents_of_one_entry_never_hold_whoever_sends_them_first() {
+    for bug in [Bug::AppendWhenDeposed, Bug::AlterEntries] {
+        let mut differing = 0;
+        for seed in 0..runs(150) {
+            let (world, events) = World::run(seed, Some(bug), STEPS);
+            let mut first = HashMap::new();
+            let mut entries = events.iter().flat_map(|event| match event {
+                Event::Seen(seen) => &seen.entries[..],
+                _ => &[],
+            });
+            let differs = entries.any(|it| *first.entry(it.at).or_insert(it.hash) != it.hash);
+            let state = watch(&world, &events).finish().state_of(Invariant::LogMatching);
+            match state {
+                Some(InvariantState::Holds(_)) => assert!(!differs, "{bug:?}, seed {seed}"),
+                Some(InvariantState::Violated(_)) => assert!(differs, "{bug:?}, seed {seed}"),
+                _ => {}
+            }
+            differing += u64::from(differs);
+        }
+        assert!(differing * 10 > runs(150), "{bug:?}: {differing}");
+    }
+}
+
+#[test]
 fn what_nodes_without_data_do_is_never_taken_for_a_broken_word() {
     let (_, of_each) = buggy(Bug::Wipe);
     assert!(!of_each.contains_key(&Invariant::TermsHold), "{of_each:?}");

@@ -17,6 +17,8 @@ pub enum Bug {
     CountOldTerms,
     /// Some entries are sent with other data.
     AlterEntries,
+    /// A leader that was just deposed sends one more entry, which it gives its successor's term.
+    AppendWhenDeposed,
     /// Sometimes a node is started without its data, which Raft does not allow.
     Wipe,
     /// A follower accepts appends of earlier terms.

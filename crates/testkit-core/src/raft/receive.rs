@@ -12,6 +12,9 @@ impl World {
         let asks = message.kind == Kind::PreVoteRequest
             || message.kind == Kind::PreVoteResponse && message.granted == Some(true);
         if term > before && !asks {
+            if self.has(Bug::AppendWhenDeposed) && self.nodes[to].role == Role::Leader {
+                self.append_in_term(to, term);
+            }
             let me = &mut self.nodes[to];
             (me.term, me.vote, me.role) = (term, None, Role::Follower);
         }

@@ -362,6 +362,20 @@ impl World {
         self.put(node, to, Packet { entries, ..Packet::of(message, shown) });
     }
 
+    /// Sends an entry of another term than the leader's own.
+    pub(super) fn append_in_term(&mut self, node: usize, term: u64) {
+        self.data += 1;
+        let me = &self.nodes[node];
+        let entry = Entry { at: Position { index: me.last().index + 1, term }, hash: self.data };
+        let mut message = Message::new(Kind::Append);
+        (message.term, message.previous) = (Some(me.term), Some(me.last()));
+        (message.entries, message.commit) = (1, Some(me.commit));
+        self.truth.sent.entry(entry.at).or_default().insert(entry.hash);
+        for to in self.others(node) {
+            self.put(node, to, Packet { entries: vec![entry], ..Packet::of(message, message) });
+        }
+    }
+
     fn beat(&mut self, node: usize) {
         let me = &self.nodes[node];
         if !me.up || me.role != Role::Leader {

@@ -43,13 +43,15 @@ fn an_append_in_the_old_term_that_is_accepted_can_lose_data() {
 }
 
 #[test]
-fn its_entry_of_the_successors_term_has_to_be_that_of_the_successor() {
-    let alarms = |entry: &str| {
-        let late = format!("{DEPOSED}n1>n2 append 3 at 1/3 + {entry} commit 1");
-        watch(&late).alarms().iter().map(|alarm| alarm.invariant).collect::<Vec<_>>()
+fn its_entries_are_compared_with_earlier_and_later_appends() {
+    let alarms = |late: &str| {
+        let script = format!("{DEPOSED}n1>n2 append 3 {late} @again\nn3>n2 append 5 at 2/5 + 3/5");
+        watch(&script).alarms().iter().map(|alarm| alarm.invariant).collect::<Vec<_>>()
     };
-    assert!(alarms("2/5").is_empty());
-    assert_eq!(alarms("2/5x"), [Invariant::LogMatching]);
+    for late in ["at 0/0 + 1/3", "at 1/3 + 2/5", "at 2/5 + 3/5"] {
+        assert_eq!(alarms(late), [], "{late}");
+        assert_eq!(alarms(&format!("{late}x")), [Invariant::LogMatching], "{late}");
+    }
 }
 
 #[test]

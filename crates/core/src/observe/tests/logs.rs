@@ -263,3 +263,15 @@ fn commits_that_only_seem_to_rise_to_earlier_terms_are_healthy() {
         ",
     );
 }
+
+#[test]
+fn an_entry_that_is_seen_after_its_senders_end_is_compared() {
+    let state = |rest: &str| {
+        let script = format!("n1>n2 append 3 at 0/0 + 1/3 2/3\nend n1\nn1>n2 append 3 {rest}");
+        watch(&script).finish().state_of(Invariant::LogMatching).expect("a state")
+    };
+    assert_eq!(state("at 0/0 + 1/3"), InvariantState::Holds(1));
+    assert!(matches!(state("at 0/0 + 1/3x"), InvariantState::Open(why) if why.contains("differ")));
+    let later = "at 2/3 + 3/3x\nstart n1\nn2>n3 append 4 at 2/3 + 3/3";
+    assert_eq!(state(later), InvariantState::Violated(1));
+}
