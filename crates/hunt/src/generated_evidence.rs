@@ -93,7 +93,7 @@ fn a_retest_says_fixed_only_with_evidence() {
         let holds = result == CheckVerdict::Holds;
         first_true(&[
             (was_shown && !bug.check.is_about_time() && is_fixed, "fixed after its violation"),
-            (is_fixed && trials < 5, &blind),
+            (is_fixed && trials < 5 + 8, &blind),
             (is_fixed && has_suspect && *bug == ON_WIRE, "fixed after its suspect"),
             (holds && has_suspect, "exit code 0 after a suspect"),
             (holds && !is_fixed, "exit code 0 without a fix"),
@@ -160,7 +160,7 @@ fn a_bug_that_only_longer_faults_show_is_not_fixed() {
         let file = find_of(own, true);
         let mut series = Series::new(&file, 1, None);
         while let Some(planned) = series.start() {
-            let run = if planned.is_stretched { Run::with(shown) } else { Run::default() };
+            let run = if planned.is_stretched() { Run::with(shown) } else { Run::default() };
             series.count(&planned, &run.ended()).expect("valid input");
         }
         // A correct system may be slow after longer faults.
@@ -181,7 +181,7 @@ fn a_bug_that_shows_in_only_one_of_eight_longer_runs_is_not_fixed() {
     for failing in 1..=8 {
         let (mut series, mut longer) = (Series::new(&file, 1, None), 0);
         while let Some(planned) = series.start() {
-            longer += u32::from(planned.is_stretched);
+            longer += u32::from(planned.is_stretched());
             let run = if longer == failing { Run::with(ON_WIRE) } else { Run::default() };
             series.count(&planned, &run.ended()).expect("valid input");
         }

@@ -13,26 +13,18 @@ struct Stretch {
     each: Duration,
     /// What is added to the timeouts of the clients.
     timeout: Duration,
-    /// How often the faults are repeated, in one run or in several.
+    /// How often a run repeats the faults at most.
     rounds: u64,
 }
 
 /// Only clients that wait see a late response, and only those that give up reach other nodes.
-/// With the trigger in all eight rounds, a bug that shows in half of them passes 1 in 256 times.
-const STRETCHES: [Stretch; 3] =
+const STRETCHES: [Stretch; COUNT] =
     [Stretch::new(3, 3, 5), Stretch::new(6, 0, 2), Stretch::new(12, 6, 1)];
+pub(crate) const COUNT: usize = 3;
 
-/// The scenario of each stretched run. Those that only repeat an earlier one come last.
-pub(crate) fn runs(written: &EditableScenario, meant: &Scenario) -> Vec<EditableScenario> {
-    let (mut first, mut repeated) = (Vec::new(), Vec::new());
-    for stretch in STRETCHES {
-        let scenario = stretch.apply(written, meant);
-        repeated
-            .extend((1..stretch.rounds.div_ceil(rounds_of(&scenario))).map(|_| scenario.clone()));
-        first.push(scenario);
-    }
-    first.extend(repeated);
-    first
+/// The scenario of each stretch, the shortest first.
+pub(crate) fn scenarios(written: &EditableScenario, meant: &Scenario) -> [EditableScenario; COUNT] {
+    STRETCHES.map(|stretch| stretch.apply(written, meant))
 }
 
 pub(crate) fn rounds_of(scenario: &EditableScenario) -> u64 {

@@ -1,6 +1,7 @@
 //! `raftq retest`: runs finds again, and says of each whether it is fixed.
 
 pub(crate) mod series;
+mod stretched;
 pub(crate) mod tally;
 
 use super::find_file::{self, FindFile};

@@ -7,6 +7,7 @@ use crate::find_file::FindFile;
 use crate::needs;
 use crate::runs::{Ended, first_line};
 use crate::state::whole_line;
+use crate::stretch;
 use crate::symptom::{Symptom, is_about_time};
 use crate::trigger::{self, Round};
 use raftq_common::Error;
@@ -25,23 +26,25 @@ pub(crate) struct Series<'f> {
     jobs: u64,
     /// The exact number of plain runs, if the user has given one.
     runs: Option<u64>,
-    plain: Started,
-    stretched: Started,
+    /// The number of plain runs that are under way, and the stretch of each other one.
+    plain: u64,
+    stretched: Vec<usize>,
     pub(crate) tally: Tally,
-}
-
-#[derive(Default)]
-struct Started {
-    total: usize,
-    running: u64,
 }
 
 /// A run that is under way.
 pub(crate) struct Planned<'f> {
     pub(crate) scenario: &'f EditableScenario,
-    pub(crate) is_stretched: bool,
+    /// Its index in the stretched scenarios, unless it is a plain run.
+    stretch: Option<usize>,
     /// Whether other runs may have slowed it down.
     is_parallel: bool,
+}
+
+impl Planned<'_> {
+    pub(crate) const fn is_stretched(&self) -> bool {
+        self.stretch.is_some()
+    }
 }
 
 /// Why a run is worth keeping.
@@ -54,8 +57,9 @@ pub(crate) enum Keep {
 
 impl<'f> Series<'f> {
     pub(crate) fn new(file: &'f FindFile, jobs: u64, runs: Option<u64>) -> Self {
-        let tally = Tally::new(&file.find, file.stretched.len() as u64, file.unprovable.clone());
-        Self { file, jobs, runs, plain: Started::default(), stretched: Started::default(), tally }
+        let stretches = file.stretched.iter().map(stretch::rounds_of).collect();
+        let tally = Tally::new(&file.find, stretches, file.unprovable.clone());
+        Self { file, jobs, runs, plain: 0, stretched: Vec::new(), tally }
     }
 
     /// Whether the runs that are under way no longer matter.
@@ -66,22 +70,20 @@ impl<'f> Series<'f> {
     /// The next run, if one is needed and has room.
     pub(crate) fn start(&mut self) -> Option<Planned<'f>> {
         let Self { file, jobs, runs, plain, stretched, tally } = self;
-        let left = runs.map_or_else(|| tally.runs_left(), |all| all.saturating_sub(tally.runs));
-        let is_stretched = plain.running >= left;
-        // Stretched runs take long, so they wait until the plain ones are likely to pass.
-        let is_promising = tally.has_enough_trials() || (runs.is_none() && tally.is_promising());
-        let is_needed =
-            !is_stretched || (is_promising && stretched.running < tally.stretched_left());
-        if !is_needed || plain.running + stretched.running >= *jobs {
+        if *plain + stretched.len() as u64 >= *jobs {
             return None;
         }
-        let (scenario, started) = if is_stretched {
-            (file.stretched.iter().cycle().nth(stretched.total)?, stretched)
-        } else {
-            (&file.scenario, plain)
-        };
-        (started.total, started.running) = (started.total + 1, started.running + 1);
-        Some(Planned { scenario, is_stretched, is_parallel: *jobs > 1 })
+        let is_parallel = *jobs > 1;
+        let left = runs.map_or_else(|| tally.runs_left(), |all| all.saturating_sub(tally.runs));
+        if *plain < left {
+            *plain += 1;
+            return Some(Planned { scenario: &file.scenario, stretch: None, is_parallel });
+        }
+        // Stretched runs take long, so they wait until the plain ones are likely to pass.
+        let is_promising = tally.has_enough_trials() || (runs.is_none() && tally.is_promising());
+        let stretch = tally.next_stretch(stretched).filter(|_| is_promising)?;
+        stretched.push(stretch);
+        Some(Planned { scenario: &file.stretched[stretch], stretch: Some(stretch), is_parallel })
     }
 
     /// Counts a run that has ended.
@@ -90,13 +92,16 @@ impl<'f> Series<'f> {
         run: &Planned<'_>,
         ended: &Ended,
     ) -> Result<Option<Keep>, Error> {
-        let started = if run.is_stretched { &mut self.stretched } else { &mut self.plain };
-        started.running -= 1;
+        if let Some(place) = self.stretched.iter().position(|it| Some(*it) == run.stretch) {
+            self.stretched.swap_remove(place);
+        } else {
+            self.plain -= 1;
+        }
         match &ended.result {
             Ok(summary) => Ok(self.count_result(run, ended, summary)),
-            Err(error) if error.code == BAD_INPUT && !run.is_stretched => Err(error.clone()),
+            Err(error) if error.code == BAD_INPUT && !run.is_stretched() => Err(error.clone()),
             Err(error) => {
-                self.tally.miss(run.is_stretched, excerpt(&error.to_string()));
+                self.tally.miss(run.stretch, excerpt(&error.to_string()));
                 Ok(None)
             }
         }
@@ -112,19 +117,19 @@ impl<'f> Series<'f> {
         let is_own = |symptom: &Symptom| is_of_find(&file.find, symptom, summary);
         let (mut violations, mut doubts) = (Symptom::all(summary), Symptom::suspected(summary));
         // The scenario's time limits were not written for longer faults.
-        violations.retain(|one| !run.is_stretched || !one.is_about_time() || is_own(one));
+        violations.retain(|one| !run.is_stretched() || !one.is_about_time() || is_own(one));
         let is_only_slow = !violations.is_empty() && violations.iter().all(Symptom::is_about_time);
         if run.is_parallel && is_only_slow {
             violations.clear();
             self.go_on_alone();
         }
-        if run.is_stretched {
+        if run.is_stretched() {
             let may_be_correct = |one: &mut Symptom| one.is_about_time() || file.destroys_data;
             doubts.extend(violations.extract_if(.., may_be_correct).map(with_longer_faults));
         }
         let is_first = self.tally.verdict() != Verdict::StillThere;
         if let Some(own) = violations.iter().find(|one| is_own(one)) {
-            self.tally.fail(run.is_stretched, &own.detail);
+            self.tally.fail(run.is_stretched(), &own.detail);
             return is_first.then_some(Keep::Evidence);
         }
         let is_superseded = run.is_parallel && self.jobs == 1;
@@ -133,9 +138,9 @@ impl<'f> Series<'f> {
             return kept;
         }
         match self.rounds(run, ended, summary) {
-            Ok(rounds) => self.tally.pass(run.is_stretched, &file.find.trigger, &rounds),
+            Ok(rounds) => self.tally.pass(run.stretch, &file.find.trigger, &rounds),
             Err(why) => {
-                self.tally.miss(run.is_stretched, why);
+                self.tally.miss(run.stretch, why);
                 return kept.or((is_first && violations.is_empty()).then_some(Keep::Evidence));
             }
         }
@@ -146,7 +151,6 @@ impl<'f> Series<'f> {
     fn go_on_alone(&mut self) {
         if std::mem::replace(&mut self.jobs, 1) > 1 {
             self.tally.forget_passes();
-            self.stretched.total = 0;
         }
     }
 
@@ -178,7 +182,7 @@ impl<'f> Series<'f> {
         // The cluster may now hang where it has failed before.
         let mut of_time = summary.findings.iter().filter(|finding| is_about_time(&finding.check));
         let open = of_time.find(|finding| finding.verdict == CheckVerdict::Undecided);
-        if let Some(open) = open.filter(|_| other.is_none() && !run.is_stretched) {
+        if let Some(open) = open.filter(|_| other.is_none() && !run.is_stretched()) {
             return Err(first_line(&open.detail));
         }
         let facts: Vec<_> = StoredRun::at(&ended.run()).facts().collect();

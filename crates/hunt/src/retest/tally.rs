@@ -1,5 +1,6 @@
 //! What the runs of a find have shown, and whether that decides it. Pure.
 
+use super::stretched::Stretched;
 use crate::needs::has_unknown_comparison;
 use crate::state::whole_line;
 use crate::symptom::Symptom;
@@ -17,10 +18,7 @@ const RUNS_MIN: u64 = 5;
 const PASSED_PER_UNJUDGED: u64 = 4;
 
 /// After so many runs in a row without a trial, a find is given up.
-const IDLE_MAX: u64 = 10;
-
-/// How many stretched runs are made at most for each that is needed.
-const STRETCHED_TRIES: u64 = 2;
+pub(super) const IDLE_MAX: u64 = 10;
 
 const UNKNOWN_COMPARISON: &str = "; the find has no `evidence`, so this assumes that the adapter \
                                   still has the `local_read`, `digest` or `members` that showed it";
@@ -76,24 +74,12 @@ pub(crate) struct Tally {
     has_unknown_comparison: bool,
 }
 
-/// The runs with longer durations. The rate of the bug does not apply to them.
-#[derive(Debug, Default, Serialize)]
-struct Stretched {
-    needed: u64,
-    failed: u64,
-    passed: u64,
-    /// Those that have passed, and had the whole trigger. A fix needs one of them.
-    with_trial: u64,
-    unjudged: u64,
-}
-
 impl Tally {
-    /// A fix also has to pass so many `stretched` runs.
-    pub(super) fn new(find: &Find, stretched: u64, unprovable: Option<String>) -> Self {
-        let stretched = Stretched { needed: stretched, ..Stretched::default() };
+    /// `stretches` has the rounds of each stretched scenario.
+    pub(super) fn new(find: &Find, stretches: Vec<u64>, unprovable: Option<String>) -> Self {
         Self {
             needed: find.failed.map(trials_for_fix),
-            stretched,
+            stretched: Stretched::new(stretches),
             unprovable,
             has_unknown_comparison: has_unknown_comparison(find),
             ..Self::default()
@@ -105,16 +91,17 @@ impl Tally {
             evidence.clone_into(&mut self.evidence);
         }
         if is_stretched {
-            self.stretched.failed += 1;
+            self.stretched.fail();
         } else {
             (self.runs, self.failed) = (self.runs + 1, self.failed + 1);
         }
     }
 
     /// Counts a run that shows nothing.
-    pub(super) fn miss(&mut self, is_stretched: bool, why: String) {
-        if is_stretched {
-            (self.stretched.unjudged, self.obstacle) = (self.stretched.unjudged + 1, why);
+    pub(super) fn miss(&mut self, stretch: Option<usize>, why: String) {
+        if let Some(stretch) = stretch {
+            self.stretched.miss(stretch);
+            self.obstacle = why;
         } else {
             self.unjudged += 1;
             self.idle(why);
@@ -131,15 +118,14 @@ impl Tally {
     }
 
     /// Counts a run in which the check of the find holds.
-    pub(super) fn pass(&mut self, is_stretched: bool, trigger: &[String], rounds: &[Round]) {
+    pub(super) fn pass(&mut self, stretch: Option<usize>, trigger: &[String], rounds: &[Round]) {
         let missing = |round: &Round| trigger.iter().find(|part| !round.contains(*part));
         let trials = rounds.iter().filter(|round| missing(round).is_none()).count() as u64;
         let ended = || "another violation ended the run".to_owned();
-        if is_stretched && rounds.is_empty() {
-            self.miss(true, ended());
-        } else if is_stretched {
-            self.stretched.passed += 1;
-            self.stretched.with_trial += trials.min(1);
+        if stretch.is_some() && rounds.is_empty() {
+            self.miss(stretch, ended());
+        } else if let Some(stretch) = stretch {
+            self.stretched.pass(stretch, trials);
             if let Some(part) = rounds.iter().find_map(missing) {
                 self.obstacle = absence_of(part);
             }
@@ -155,7 +141,7 @@ impl Tally {
     pub(super) fn forget_passes(&mut self) {
         if self.verdict() != Verdict::StillThere {
             (self.runs, self.passed, self.trials, self.unjudged, self.idle) = Default::default();
-            self.stretched = Stretched { needed: self.stretched.needed, ..Stretched::default() };
+            self.stretched.forget_runs();
         }
     }
 
@@ -176,9 +162,8 @@ impl Tally {
 
     /// The evidence for a fix.
     fn ledger(&self) -> Ledger {
-        let (mut ledger, stretched) = (self.plain(), &self.stretched);
-        ledger += counted(stretched.passed, stretched.failed).requiring(stretched.needed);
-        ledger += counted(stretched.with_trial, 0).requiring(stretched.needed.min(1));
+        let mut ledger = self.plain();
+        ledger += self.stretched.ledger();
         ledger.record_many(Outcome::Missing, self.unprovable.is_some().into());
         ledger
     }
@@ -219,14 +204,10 @@ impl Tally {
         for_trials.max(self.runs_needed().saturating_sub(self.passed))
     }
 
-    /// How many further stretched runs are wanted.
-    pub(super) fn stretched_left(&self) -> u64 {
-        let Stretched { needed, passed, with_trial, unjudged, .. } = self.stretched;
-        if self.verdict() == Verdict::StillThere || self.unprovable.is_some() {
-            return 0;
-        }
-        let tries = (STRETCHED_TRIES * needed).saturating_sub(passed + unjudged);
-        needed.saturating_sub(with_trial).min(tries)
+    /// The stretch of the next run, if one is wanted beside the runs of these stretches.
+    pub(super) fn next_stretch(&self, running: &[usize]) -> Option<usize> {
+        let is_open = self.verdict() != Verdict::StillThere && self.unprovable.is_none();
+        self.stretched.next(running).filter(|_| is_open)
     }
 
     /// The reason for the verdict.
@@ -234,7 +215,7 @@ impl Tally {
         let Self { runs, failed, passed, trials, obstacle, stretched, .. } = self;
         let reached = format!("{trials} trials in {passed} runs have passed");
         let next =
-            |left| if left == 0 { obstacle } else { "it needs more runs, or a longer --for" };
+            |goes_on| if goes_on { "it needs more runs, or a longer --for" } else { obstacle };
         match (self.verdict(), self.needed, &self.unprovable) {
             (Verdict::StillThere, ..) if *failed == 0 => {
                 format!("{reached}, but it failed with longer faults and waits")
@@ -244,23 +225,18 @@ impl Tally {
             }
             (Verdict::Fixed, Some(needed), _) => {
                 let limit = if self.has_unknown_comparison { UNKNOWN_COMPARISON } else { "" };
-                format!("{reached}, and {needed} were needed; {}{limit}", stretched.text())
+                format!("{reached}, and {needed} were needed; {}{limit}", stretched.evidence())
             }
             (.., Some(why)) => format!("{reached}, but {why}"),
             _ if *passed == 0 && *runs > 0 => format!("no trial in {runs} runs: {obstacle}"),
-            _ if self.has_enough_trials() && stretched.passed >= stretched.needed => {
-                format!("{reached}, but no run with longer faults had a trial: {obstacle}")
+            _ if self.has_enough_trials() => {
+                let next = next(self.next_stretch(&[]).is_some());
+                format!("{reached}, but {}; {next}", stretched.shortfall())
             }
-            _ if self.has_enough_trials() => format!(
-                "{reached}, but only {} of {} runs with longer faults; {}",
-                stretched.passed,
-                stretched.needed,
-                next(self.stretched_left())
-            ),
             (_, Some(needed), _) => format!(
                 "{reached}, but it takes {needed} in at least {} runs; {}",
                 self.runs_needed(),
-                next(self.runs_left())
+                next(self.runs_left() > 0)
             ),
             (_, None, _) => format!(
                 "{reached}, but its rate is not known; `raftq shrink` measures that before the fix"
@@ -269,17 +245,7 @@ impl Tally {
     }
 }
 
-impl Stretched {
-    fn text(&self) -> String {
-        let Self { passed, with_trial, .. } = self;
-        match self.needed {
-            0 => "its durations cannot be stretched".into(),
-            _ => format!("so have {passed} runs with longer faults, {with_trial} with a trial"),
-        }
-    }
-}
-
-fn counted(passed: u64, violated: u64) -> Ledger {
+pub(super) fn counted(passed: u64, violated: u64) -> Ledger {
     Ledger { passed, violated, ..Ledger::default() }
 }
 
@@ -291,11 +257,11 @@ mod tests {
     /// Runs of three rounds, of which so many have the trigger, until no more are asked for.
     fn after(failed: Option<(u64, u64)>, reached: usize) -> (Verdict, u64) {
         let trigger = ["cut acted".to_owned()];
-        let mut tally = Tally::new(&Find { failed, ..Find::default() }, 0, None);
+        let mut tally = Tally::new(&Find { failed, ..Find::default() }, vec![], None);
         let mut rounds = vec![Round::from(trigger.clone()); reached];
         rounds.resize(3, Round::new());
         while tally.runs_left() > 0 {
-            tally.pass(false, &trigger, &rounds);
+            tally.pass(None, &trigger, &rounds);
         }
         (tally.verdict(), tally.runs)
     }
@@ -306,8 +272,8 @@ mod tests {
             let violates = vec!["replicas".into()];
             let (failed, evidence) = (Some((5, 5)), evidence.to_vec());
             let mut tally =
-                Tally::new(&Find { violates, failed, evidence, ..Find::default() }, 0, None);
-            (0..RUNS_MIN).for_each(|_| tally.pass(false, &[], &[Round::new()]));
+                Tally::new(&Find { violates, failed, evidence, ..Find::default() }, vec![], None);
+            (0..RUNS_MIN).for_each(|_| tally.pass(None, &[], &[Round::new()]));
             assert_eq!(tally.verdict(), Verdict::Fixed);
             tally.reason()
         };
@@ -317,10 +283,10 @@ mod tests {
 
     #[test]
     fn runs_that_hang_in_place_of_failing_prove_no_fix() {
-        let mut tally = Tally::new(&Find { failed: Some((5, 5)), ..Find::default() }, 0, None);
+        let mut tally = Tally::new(&Find { failed: Some((5, 5)), ..Find::default() }, vec![], None);
         while tally.runs_left() > 0 {
-            tally.pass(false, &[], &[Round::new()]);
-            tally.miss(false, "it hung".into());
+            tally.pass(None, &[], &[Round::new()]);
+            tally.miss(None, "it hung".into());
         }
         assert!(tally.verdict() == Verdict::NotReached && tally.reason().ends_with("it hung"));
     }
@@ -329,13 +295,16 @@ mod tests {
     fn longer_faults_without_the_trigger_prove_no_fix() {
         let trigger = ["cut acted".to_owned()];
         let trial = [Round::from(trigger.clone())];
-        let mut tally = Tally::new(&Find { failed: Some((5, 5)), ..Find::default() }, 3, None);
-        for _ in 0..5 {
-            tally.pass(false, &trigger, &trial);
-            tally.pass(true, &trigger, &[Round::new()]);
+        let mut tally =
+            Tally::new(&Find { failed: Some((5, 5)), ..Find::default() }, vec![1], None);
+        (0..5).for_each(|_| tally.pass(None, &trigger, &trial));
+        (0..7).for_each(|_| tally.pass(Some(0), &trigger, &trial));
+        while let stretch @ Some(_) = tally.next_stretch(&[]) {
+            tally.pass(stretch, &trigger, &[Round::new()]);
         }
-        assert!(tally.verdict() == Verdict::NotReached && tally.reason().ends_with("did not act"));
-        tally.pass(true, &trigger, &trial);
+        let reason = "only 7 of 8 with longer faults; the fault of `cut` did not act";
+        assert!(tally.verdict() == Verdict::NotReached && tally.reason().ends_with(reason));
+        tally.pass(Some(0), &trigger, &trial);
         assert_eq!(tally.verdict(), Verdict::Fixed);
     }
 
