@@ -31,7 +31,7 @@
 //!
 //! A message that a member sends in a term that it has left proves nothing about the log that it
 //! had in that term: see `deposed.rs`. Only the content of its entries is compared and kept, since
-//! an index and a term identify an entry whoever sends it.
+//! an index and a term identify an entry, whichever node sends it.
 
 use super::alarm::{Context, Invariant};
 use super::alarm_text::{AT, Sentence};

@@ -2,9 +2,8 @@
 //!
 //! The rate of the bug does not apply to them, so the number of their trials is fixed.
 
-use super::tally::{IDLE_MAX, counted};
 use crate::stretch;
-use raftq_common::ledger::Ledger;
+use raftq_common::ledger::{Ledger, Outcome};
 use serde::Serialize;
 
 /// A bug that shows in half of the trials passes so many in 1 of 256 cases.
@@ -12,6 +11,9 @@ const TRIALS: u64 = 8;
 
 /// After so many runs that could not be judged, a find is given up. The bug may be their cause.
 const UNJUDGED_MAX: u64 = 4;
+
+/// The same after so many runs in a row without a trial.
+const IDLE_MAX: u64 = 10;
 
 #[derive(Debug, Default, Serialize)]
 pub(super) struct Stretched {
@@ -74,9 +76,10 @@ impl Stretched {
 
     /// A fix needs the trials, and a run of each stretch. One stretch may always miss the trigger.
     pub(super) fn ledger(&self) -> Ledger {
-        let mut ledger = counted(self.trials, 0).requiring(self.needed);
-        ledger += counted(self.stretches_passed(), 0).requiring(self.stretches.len() as u64);
-        ledger += counted(0, self.failed);
+        let passed = |passed| Ledger { passed, ..Ledger::default() };
+        let mut ledger = passed(self.trials).requiring(self.needed);
+        ledger += passed(self.stretches_passed()).requiring(self.stretches.len() as u64);
+        ledger.record_many(Outcome::Violated, self.failed);
         ledger
     }
 
@@ -111,7 +114,7 @@ impl Stretched {
         }
     }
 
-    /// What a fix still lacks.
+    /// What is still missing for a fix.
     pub(super) fn shortfall(&self) -> String {
         if self.trials < self.needed {
             format!("only {} of {} with longer faults", self.trials, self.needed)

@@ -18,7 +18,7 @@ const RUNS_MIN: u64 = 5;
 const PASSED_PER_UNJUDGED: u64 = 4;
 
 /// After so many runs in a row without a trial, a find is given up.
-pub(super) const IDLE_MAX: u64 = 10;
+const IDLE_MAX: u64 = 10;
 
 const UNKNOWN_COMPARISON: &str = "; the find has no `evidence`, so this assumes that the adapter \
                                   still has the `local_read`, `digest` or `members` that showed it";
@@ -245,7 +245,7 @@ impl Tally {
     }
 }
 
-pub(super) fn counted(passed: u64, violated: u64) -> Ledger {
+fn counted(passed: u64, violated: u64) -> Ledger {
     Ledger { passed, violated, ..Ledger::default() }
 }
 
