@@ -69,6 +69,7 @@ status:
   timeout: 1s
 
 running:
+  failover_within: 15s
   configuration:
     driver: voters
     list: body.data

@@ -76,11 +76,13 @@ status:
   leader: body.stats.nomad.leader_addr or none
   member: node.peer
   term: body.stats.raft.term
+  index: body.stats.raft.commit_index
 
 # Autopilot removes a server that was cut off, and takes it back without a vote for some time. Unlike
 # /v1/operator/raft/configuration, this list needs no management token. Its entries are text:
 # {Suffrage:Voter ID:... Address:10.0.0.1:4647}
 running:
+  lasting_effects: a client that misses its heartbeats counts as down, and its allocations are replaced
   configuration:
     get: /v1/agent/self
     list: body.stats.raft.latest_configuration.strip("[{}]").split("} {") if body.stats.raft.state == "Leader" else []

@@ -326,6 +326,8 @@ pub struct NodeStatus {
     pub member: Option<String>,
     /// The node's term.
     pub term: Option<u64>,
+    /// The last index that it knows to be committed.
+    pub index: Option<u64>,
     /// The beginning of its response, for errors.
     pub response: String,
 }

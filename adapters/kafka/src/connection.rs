@@ -2,7 +2,9 @@
 
 use crate::line::Failure;
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::{ApiVersionsRequest, RequestHeader, ResponseHeader};
+use kafka_protocol::messages::{
+    ApiVersionsRequest, RequestHeader, ResponseHeader, SaslHandshakeRequest,
+};
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request, StrBytes};
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -35,6 +37,16 @@ impl Connection {
         Ok(connection)
     }
 
+    /// Whether the listener needs a login. Any other one rejects the handshake, and stays open.
+    pub(crate) fn uses_sasl(&mut self) -> Result<bool, Failure> {
+        if !self.versions.contains_key(&SaslHandshakeRequest::KEY) {
+            return Ok(false);
+        }
+        let handshake = SaslHandshakeRequest::default().with_mechanism("PLAIN".into());
+        let response = self.call(&handshake).map_err(Failure::before_sending)?;
+        Ok(response.error_code != ResponseError::IllegalSaslState.code())
+    }
+
     /// Limits each read and write. raftq itself limits a whole call.
     pub(crate) fn set_timeout(&self, timeout: Duration) -> Result<(), Failure> {
         self.stream.set_read_timeout(Some(timeout)).map_err(Failure::not_done)?;
@@ -51,7 +63,10 @@ impl Connection {
     /// Sends a request once. Closes the connection unless its response comes.
     pub(crate) fn call<R: Request>(&mut self, request: &R) -> Result<R::Response, Failure> {
         let newest = self.versions.get(&R::KEY).ok_or_else(|| {
-            Failure::not_done(format!("API key {} is not offered: is it a controller?", R::KEY))
+            Failure::not_done(format!(
+                "API key {} is not offered: raftq needs a controller of Kafka 3.7 or newer",
+                R::KEY
+            ))
         })?;
         let version = R::VERSIONS.max.min(*newest);
         self.correlation_id = self.correlation_id.wrapping_add(1);

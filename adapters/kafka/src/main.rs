@@ -28,6 +28,8 @@ use std::io::{self, Write};
 use std::process::ExitCode;
 use std::time::Duration;
 
+const SASL: &str = "its listener uses SASL, with which raftq cannot log in";
+
 fn main() -> ExitCode {
     match serve() {
         Ok(()) => ExitCode::SUCCESS,
@@ -59,6 +61,7 @@ fn serve() -> io::Result<()> {
 /// A connection, and what was learned through it.
 struct Session {
     connection: Connection,
+    uses_sasl: bool,
     identity: status::Identity,
     index: index::Index,
     broker: ids::Broker,
@@ -71,16 +74,23 @@ impl Session {
         hello: &Hello,
         limit: Duration,
     ) -> Result<&'a mut Self, Failure> {
+        // Each further attempt would be a failed login in the node's log.
+        if last.as_ref().is_some_and(|it| it.uses_sasl) {
+            return Err(Failure::not_done(SASL));
+        }
         if let Some(session) = last.take().filter(|it| it.connection.is_open()) {
             session.connection.set_timeout(limit)?;
             return Ok(last.insert(session));
         }
-        Ok(last.insert(Self {
-            connection: Connection::open(&hello.node.listener(), limit)?,
+        let mut connection = Connection::open(&hello.node.listener(), limit)?;
+        let session = last.insert(Self {
+            uses_sasl: !hello.node.is_ours() && connection.uses_sasl()?,
+            connection,
             identity: status::Identity::new(hello.node.is_ours().then_some(hello.node.index)),
             index: index::Index::default(),
             broker: ids::Broker::default(),
-        }))
+        });
+        if session.uses_sasl { Err(Failure::not_done(SASL)) } else { Ok(session) }
     }
 
     fn perform(&mut self, hello: &Hello, call: &Call) -> Result<Value, Failure> {

@@ -55,6 +55,17 @@ fn write(serve: impl FnOnce(TcpStream)) -> Value {
 }
 
 #[test]
+fn a_listener_with_sasl_is_named_and_gets_no_request() {
+    let line = write(|mut stream| {
+        // It offers `SaslHandshake` in version 1, and takes the mechanism.
+        respond(&mut stream, &[0, 0, 0, 0, 0, 1, 0, 17, 0, 1, 0, 1]);
+        respond(&mut stream, &[0, 0, 0, 0, 0, 0]);
+        assert_eq!(stream.read(&mut [0]).expect("its end"), 0);
+    });
+    assert!(line["is"] == "not done" && line["why"].to_string().contains("SASL"), "{line}");
+}
+
+#[test]
 fn a_write_is_unknown_unless_it_is_confirmed() {
     for (codes, outcome) in [(&[0][..], "done"), (&[NOT_CONTROLLER], "unknown"), (&[], "unknown")] {
         let line = write(|mut stream| {

@@ -47,6 +47,9 @@ const BYTES_MIN: i64 = 1_000_000;
 /// An upper limit for all answers; calls have their own shorter limits.
 const ANSWER_MAX: Duration = Duration::from_secs(60);
 
+/// How long the list of streams is waited for. A user without the permission gets no response.
+const LIST_MAX: Duration = Duration::from_secs(1);
+
 /// Marks a bucket that this driver has created, and may delete.
 const DESCRIPTION: &str = "created by raftq for its tests";
 
@@ -118,6 +121,7 @@ impl Bucket {
             Request::Setup => self.create(self.replicas.min(REPLICAS_USUAL)).await,
             Request::Status => self.status().await.unwrap_or_else(Outcome::not_done),
             Request::Cleanup => self.cleanup().await.unwrap_or_else(Outcome::unknown),
+            Request::Space => self.space().await.unwrap_or_else(Outcome::not_done),
             Request::Read { key } => self
                 .find(key)
                 .await
@@ -199,6 +203,33 @@ impl Bucket {
         Ok(Outcome::Data(status))
     }
 
+    /// The bytes that the account can still store in each replica of the bucket.
+    async fn space(&self) -> Result<Outcome, String> {
+        let mut info: Value =
+            self.context.request("INFO", &json!({})).await.map_err(|e| chain(&e))?;
+        if let Some(error) = info.get("error") {
+            return Err(error.to_string());
+        }
+        // Servers tell each other their usage only every few seconds.
+        if info["limits"]["max_storage"].as_i64() > Some(0)
+            && let Ok(Some(bytes)) = tokio::time::timeout(LIST_MAX, self.bytes_of_streams()).await
+        {
+            info["storage"] = info["storage"].as_i64().max(Some(bytes)).into();
+        }
+        Ok(Outcome::Data(free_space(&info, self.replicas).into()))
+    }
+
+    /// The bytes on disk of all replicas of the streams on the first page of the account's list.
+    async fn bytes_of_streams(&self) -> Option<i64> {
+        let list: Value = self.context.request("STREAM.LIST", &json!({})).await.ok()?;
+        let bytes = |it: &Value| {
+            it["state"]["bytes"].as_i64()?.checked_mul(it["config"]["num_replicas"].as_i64()?)
+        };
+        let on_disk =
+            list["streams"].as_array()?.iter().filter(|it| it["config"]["storage"] == "file");
+        Some(on_disk.filter_map(bytes).fold(0, i64::saturating_add))
+    }
+
     /// Deletes the bucket, if this driver has created it and it has no keys.
     async fn cleanup(&self) -> Result<Outcome, String> {
         let Some(info) = self.info().await? else { return Ok(Outcome::Done) };
@@ -244,9 +275,24 @@ impl Bucket {
 
     /// Sets or removes a key, if its latest revision is the expected one (when one is given).
     async fn change(&self, key: &str, value: Option<&String>, expected: Option<u64>) -> Outcome {
-        self.publish(key, value, expected)
-            .await
-            .map_or_else(|error| failed(&error), |_| Outcome::Done)
+        match (self.publish(key, value, expected).await, expected) {
+            (Ok(_), _) => Outcome::Done,
+            (Err(error), Some(revision)) if value.is_none() && is_full(&error) => {
+                self.purge(key, revision).await
+            }
+            (Err(error), _) => failed(&error),
+        }
+    }
+
+    /// Removes a key if it has this revision. Unlike the marker of a removal, that needs no space.
+    async fn purge(&self, key: &str, revision: u64) -> Outcome {
+        let request = json!({ "filter": self.subject(&encode(key)), "seq": revision + 1 });
+        let subject = format!("STREAM.PURGE.KV_{}", self.name);
+        match self.context.request::<_, _, Value>(subject, &request).await {
+            Ok(response) if response["purged"] == 1 => Outcome::Done,
+            Ok(response) => Outcome::unknown(response.to_string()),
+            Err(error) => Outcome::unknown(chain(&error)),
+        }
     }
 
     /// Returns the revision of the change.
@@ -358,6 +404,22 @@ impl Bucket {
     fn key_of(&self, subject: &Subject) -> Option<String> {
         decode(subject.strip_prefix(&self.subject(""))?)
     }
+}
+
+/// The least that the limits of an account leave for each of so many replicas. Its usage counts
+/// all replicas.
+fn free_space(account: &Value, replicas: usize) -> i64 {
+    let tiers = account["tiers"].as_object().into_iter().flatten().map(|(_, tier)| tier);
+    let left = |it: &Value| {
+        let max = it["limits"]["max_storage"].as_i64().filter(|max| *max > 0)?;
+        Some((max - it["storage"].as_i64().unwrap_or(0)) / i64::try_from(replicas.max(1)).ok()?)
+    };
+    tiers.chain([account]).filter_map(left).min().unwrap_or(i64::MAX)
+}
+
+fn is_full(error: &PublishError) -> bool {
+    let text = chain(error);
+    ["resource limits exceeded", "maximum bytes exceeded"].iter().any(|it| text.contains(it))
 }
 
 /// The outcome of a change that was not acknowledged.

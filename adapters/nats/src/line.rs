@@ -51,6 +51,7 @@ pub(crate) enum Request {
     Setup,
     Status,
     Cleanup,
+    Space,
     Read { key: String },
     Write { key: String, value: String },
     Cas { key: String, from: String, to: String },

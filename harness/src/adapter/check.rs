@@ -289,7 +289,7 @@ impl<'t> Checker<'t> {
                 && !matches!(
                     path[..],
                     [.., "status" | "members" | "configuration" | "free_space"]
-                        | ["running", "public_status" | "public_members"]
+                        | ["running", "public_status" | "public_members" | "health"]
                         | ["connect", ..]
                 )
             {

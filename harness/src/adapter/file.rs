@@ -5,7 +5,7 @@
 
 mod running;
 
-pub(super) use running::{ConfigurationFields, RestartRisk, RunningFields};
+pub(super) use running::{ConfigurationFields, FreeSpaceFields, RestartRisk, RunningFields};
 
 use super::connect::ConnectFields;
 use super::ports::Port;
@@ -277,6 +277,8 @@ pub(super) struct StatusFields {
     pub(super) member: Option<Expression>,
     /// The node's term.
     pub(super) term: Option<Expression>,
+    /// The node's commit index. In a running cluster it shows a member that is behind.
+    pub(super) index: Option<Expression>,
     /// How long a response may take, for systems whose status waits for unreachable peers.
     #[serde(default = "half_a_second")]
     pub(super) timeout: DurationText,
@@ -415,6 +417,8 @@ impl AdapterFile {
             loses_data,
             configuration,
             free_space,
+            quorum,
+            health,
             ..
         } = &self.running;
         let [comes_back, keeps_data] =
@@ -429,6 +433,12 @@ impl AdapterFile {
             (path(&["running", "loses_data", "unless"]), keeps_data),
             (path(&["running", "configuration"]), configuration.as_ref().map(|it| &it.ask)),
             (path(&["running", "free_space"]), free_space.as_ref().map(|it| &it.ask)),
+            (
+                path(&["running", "store", "free_space"]),
+                store.free_space.as_ref().map(|it| &it.ask),
+            ),
+            (path(&["running", "quorum"]), quorum.as_ref().map(|it| &it.ask)),
+            (path(&["running", "health"]), health.as_ref().map(|it| &it.ask)),
         ];
         all.extend(single.into_iter().filter_map(|(path, ask)| Some((path, ask?))));
         for (step, n) in store.setup.iter().zip(1_usize..) {

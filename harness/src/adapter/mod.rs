@@ -114,7 +114,7 @@ pub use preflight::Preflight;
 pub use program::Program;
 pub use protos::Protos;
 pub(crate) use request_id::REPEATED_ID;
-pub use running::{Harm, Inspector, ListedMember};
+pub use running::{FAILOVER_WITHIN, Harm, HealthReport, Inspector, ListedMember};
 pub use secret::Secrets;
 pub use status::LeaderSource;
 pub use unmatched::Unmatched;

@@ -5,7 +5,7 @@ mod inspect;
 mod risks;
 mod store;
 
-pub use inspect::{Inspector, ListedMember};
+pub use inspect::{FAILOVER_WITHIN, HealthReport, Inspector, ListedMember};
 pub use risks::Harm;
 
 use super::following::Following;

@@ -113,7 +113,12 @@ impl NodeSession {
         let text = |expression| Ok::<_, Failure>(value(expression)?.as_ref().and_then(text_of));
         let (leader, member) = (text(&status.leader)?, text(&status.member)?);
         let follows_itself = leader.is_some() && leader == member;
+        // Systems omit an index of 0, and a missing one only hides a lag.
+        let index = status.index.as_ref().and_then(|it| {
+            text_of(&self.adapter.templates.evaluate_part(&it.0, &context).0.ok()?)?.parse().ok()
+        });
         Ok(NodeStatus {
+            index,
             leads: value(&status.leads)?.map_or(follows_itself, |it| it.is_true()),
             leader,
             member,

@@ -111,6 +111,13 @@ impl Templates {
         observed(text, context, |context| Self::json(text, context))
     }
 
+    /// Fills in a template about a response, and returns the lines that are not blank.
+    pub(super) fn lines(text: &str, context: &Value) -> Result<Vec<String>> {
+        let filled = LENIENT.get_template(text).and_then(|template| template.render(context));
+        let filled = filled.map_err(|e| explain(text, &e))?;
+        Ok(filled.lines().map(str::trim).filter(|it| !it.is_empty()).map(Into::into).collect())
+    }
+
     fn json(text: &str, context: &Value) -> Result<serde_json::Value, Failure> {
         let filled = LENIENT.get_template(text).and_then(|template| template.render(context));
         let filled =

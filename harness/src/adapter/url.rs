@@ -17,6 +17,8 @@ impl<'u> Endpoint<'u> {
         let (scheme, rest) = match url.split_once("://") {
             Some(("http", rest)) => (Some("http"), rest),
             Some(("https", rest)) => (Some("https"), rest),
+            // The clients of NATS write this, and its adapter takes only the host and the port.
+            Some(("nats", rest)) => (None, rest),
             Some((scheme, _)) => {
                 return Err(unfit(url, &format!("raftq supports http and https, not {scheme}")));
             }

@@ -2,7 +2,7 @@
 
 use super::{MembersFields, PlainRequest, StatusFields, Step};
 use crate::adapter::request::RequestSpec;
-use crate::adapter::texts::Expression;
+use crate::adapter::texts::{DurationText, Expression, Template};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
@@ -34,6 +34,30 @@ pub(in crate::adapter) struct RunningFields {
     pub(in crate::adapter) configuration: Option<ConfigurationFields>,
     /// How to read the space that a node has left.
     pub(in crate::adapter) free_space: Option<FreeSpaceFields>,
+    /// A request that writes nothing, and is `done` only if a quorum has confirmed the leader.
+    pub(in crate::adapter) quorum: Option<PlainRequest>,
+    /// How to read what the cluster itself finds wrong, such as alarms.
+    pub(in crate::adapter) health: Option<HealthFields>,
+    /// The longest time without a commit in a failover. After it, raftq ends its faults.
+    /// Default: 30s.
+    pub(in crate::adapter) failover_within: Option<DurationText>,
+    /// What a partition can do to the data of clients, as a sentence for `--dry-run`.
+    pub(in crate::adapter) lasting_effects: Option<String>,
+}
+
+/// What a node finds wrong with its cluster: a request, and a template on its response.
+#[derive(Debug, Clone, Deserialize, JsonSchema)]
+pub(in crate::adapter) struct HealthFields {
+    /// The request.
+    #[serde(flatten)]
+    pub(in crate::adapter) ask: RequestSpec,
+    /// A line for each problem, with the same words as long as it lasts. With any problem, the
+    /// cluster can spare no member.
+    pub(in crate::adapter) problems: Template,
+    /// For a system with many Raft groups: a line with the name of each that the node is in.
+    pub(in crate::adapter) groups: Option<Template>,
+    /// The same for those that it leads. A group that no node leads does not commit.
+    pub(in crate::adapter) led_groups: Option<Template>,
 }
 
 /// The cluster's own list of members, also of those that are down: a request, an expression for the
@@ -77,6 +101,8 @@ pub(in crate::adapter) struct StoreFields {
     pub(in crate::adapter) setup: Vec<Step>,
     /// Replaces `status` during an experiment.
     pub(in crate::adapter) status: Option<StatusFields>,
+    /// How to read the space that is left there, if it has a limit of its own.
+    pub(in crate::adapter) free_space: Option<FreeSpaceFields>,
     /// Deletes what `setup` has created. It has to be `refused` while any key is there.
     pub(in crate::adapter) cleanup: Option<PlainRequest>,
 }

@@ -1,20 +1,27 @@
-//! Asks a node of a running cluster who votes, and how much space it has left.
+//! Asks a node of a running cluster about that cluster: its voters, its health, its free space.
 
 use super::Following;
 use crate::Result;
-use crate::adapter::file::{ConfigurationFields, MembersFields};
+use crate::adapter::file::{ConfigurationFields, FreeSpaceFields, MembersFields};
 use crate::adapter::request::RequestSpec;
 use crate::adapter::response::text_of;
 use crate::adapter::session::NodeSession;
-use crate::adapter::texts::Expression;
+use crate::adapter::template::Templates;
+use crate::adapter::texts::{Expression, Template};
 use crate::adapter::url::Endpoint;
 use crate::adapter::{Adapter, NodePlace};
-use crate::system::Failure;
+use crate::system::{Failure, Response};
 use minijinja::{Value, context};
 use std::time::Duration;
 
 /// The most members that a list may have.
 const LISTED_MAX: usize = 1_024;
+
+/// The most problems, and the most groups, that are read from one node.
+const LINES_MAX: usize = 65_536;
+
+/// The time for a failover of a system whose adapter states none.
+pub const FAILOVER_WITHIN: Duration = Duration::from_secs(30);
 
 /// An entry in the cluster's own list of members.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,6 +36,17 @@ pub struct ListedMember {
     pub votes: bool,
     /// Whether the leader hears from it, as far as the list shows that.
     pub is_healthy: bool,
+}
+
+/// What a node says about the health of its cluster.
+#[derive(Debug, Clone, Default)]
+pub struct HealthReport {
+    /// What it finds wrong.
+    pub problems: Vec<String>,
+    /// The Raft groups that it is in, if the system has many.
+    pub groups: Vec<String>,
+    /// Those that it leads.
+    pub led_groups: Vec<String>,
 }
 
 /// A connection to one node for such questions.
@@ -50,6 +68,30 @@ impl Adapter {
     #[must_use]
     pub fn each_node_lists_members(&self) -> bool {
         self.inner.file.members.is_some() && self.inner.file.running.configuration.is_none()
+    }
+
+    /// Whether it has a request that needs a quorum.
+    #[must_use]
+    pub fn asks_for_quorum(&self) -> bool {
+        self.inner.file.running.quorum.is_some()
+    }
+
+    /// Whether the nodes can be asked what they find wrong.
+    #[must_use]
+    pub fn asks_for_health(&self) -> bool {
+        self.inner.file.running.health.is_some()
+    }
+
+    /// The longest time without a commit in a failover.
+    #[must_use]
+    pub fn failover_within(&self) -> Duration {
+        self.inner.file.running.failover_within.map_or(FAILOVER_WITHIN, |it| it.0)
+    }
+
+    /// What a partition can do to the data of clients.
+    #[must_use]
+    pub fn lasting_effects(&self) -> Option<&str> {
+        self.inner.file.running.lasting_effects.as_deref()
     }
 
     fn configuration(&self) -> Option<ConfigurationFields> {
@@ -90,15 +132,59 @@ impl Inspector {
         list.try_iter().into_iter().flatten().map(read).collect()
     }
 
-    /// The bytes that the node can still store. `None` if the adapter cannot read them.
-    pub fn free_space(&mut self, limit: Duration) -> Result<Option<u64>, String> {
-        let Some(fields) = self.0.adapter.inner.file.running.free_space.clone() else {
-            return Ok(None);
-        };
+    /// The bytes that the node can still store, by each limit that the adapter can read.
+    pub fn free_space(&mut self, limit: Duration) -> Vec<Result<u64, String>> {
+        let adapter = self.0.adapter.clone();
+        let running = &adapter.inner.file.running;
+        let all = [&running.free_space, &running.store.free_space].into_iter().flatten();
+        all.map(|fields| self.space(fields, limit)).collect()
+    }
+
+    fn space(&mut self, fields: &FreeSpaceFields, limit: Duration) -> Result<u64, String> {
         let response = self.ask(&fields.ask, limit)?;
         let bytes = i64::try_from(self.evaluate(&fields.bytes, &response)?);
-        let bytes = bytes.map_err(|_| "`running.free_space.bytes` is no whole number")?;
-        Ok(Some(bytes.try_into().unwrap_or(0)))
+        let bytes = bytes.map_err(|_| "`bytes` of `free_space` is no whole number")?;
+        Ok(bytes.try_into().unwrap_or(0))
+    }
+
+    /// Succeeds if a quorum confirms the leader.
+    pub fn confirm_quorum(&mut self, limit: Duration) -> Result<(), String> {
+        let adapter = self.0.adapter.clone();
+        let request = adapter.inner.file.running.quorum.as_ref().ok_or("no `running.quorum`")?;
+        let response = self.0.current().and_then(|session| {
+            let fields = session.fields(&[]);
+            let raw = session.ask(&request.ask, &[], &fields, limit)?;
+            let name = "running.quorum";
+            let meaning = raw.interpret(name, &request.answers, &fields, &adapter.inner.templates);
+            meaning.map(|it| it.answer).map_err(|unusable| raw.failure(unusable))
+        });
+        match response.map_err(|failure| self.reason(failure))? {
+            Response::Done => Ok(()),
+            _ => Err("it is refused".into()),
+        }
+    }
+
+    /// What the node says about the health of its cluster.
+    pub fn health(&mut self, limit: Duration) -> Result<HealthReport, String> {
+        let adapter = self.0.adapter.clone();
+        let fields = adapter.inner.file.running.health.as_ref().ok_or("no `running.health`")?;
+        let response = self.ask(&fields.ask, limit)?;
+        let lines = |template: Option<&Template>| {
+            let lines = template.map(|it| Templates::lines(&it.0, &response)).transpose();
+            let lines = lines.map_err(|e| e.message)?.into_iter().flatten().take(LINES_MAX);
+            Ok::<_, String>(lines.map(|it| adapter.secrets().hide(&it)).collect())
+        };
+        Ok(HealthReport {
+            problems: lines(Some(&fields.problems))?,
+            groups: lines(fields.groups.as_ref())?,
+            led_groups: lines(fields.led_groups.as_ref())?,
+        })
+    }
+
+    /// Whether the last request has failed because raftq may not make it.
+    #[must_use]
+    pub fn was_denied(&self) -> bool {
+        self.0.connection.was_denied
     }
 
     fn public_members(&mut self, limit: Duration) -> Option<(ConfigurationFields, Value)> {
