@@ -4,12 +4,13 @@
 #![cfg_attr(not(test), warn(clippy::cast_possible_truncation))]
 
 pub mod attached;
-mod closed_connections;
+pub mod closed_connections;
 pub mod fallback_ports;
 pub mod gaps;
 pub mod guardian;
 pub mod node_locations;
 pub mod node_starts;
+pub mod one_host;
 pub mod one_process;
 pub mod outcome;
 pub mod peer_sockets;
@@ -85,6 +86,10 @@ pub struct Options<'a> {
     pub inline: Option<&'static str>,
     /// The nodes of this host, if others are on other hosts.
     pub local: Option<&'a [NodeId]>,
+    /// The only node of this host, if there is no fleet for the others (`one_host.rs`).
+    pub alone: Option<NodeId>,
+    /// The connections that were closed on other hosts, and may still retransmit.
+    pub closed: &'a [closed_connections::Ends],
     /// Whether packets are only observed until [`Attached::start_rules`].
     pub observes: bool,
     /// The secrets with which TLS between the nodes is read. It needs `inline`.
@@ -121,9 +126,10 @@ fn attach_with<Q: PacketQueue + Send + 'static>(
         log::info!("cleaned up after raftq pid {}, which no longer runs", run.pid);
     }
     let mut warnings = cleaned.failed;
-    let mut plan = match options.local {
-        Some(local) => topology::plan_part(&table.nodes, local)?,
-        None => topology::plan(&table.nodes)?,
+    let mut plan = match (options.local, options.alone) {
+        (Some(local), _) => topology::plan_part(&table.nodes, local)?,
+        (None, Some(own)) => topology::plan_alone(&table.nodes, own)?,
+        (None, None) => topology::plan(&table.nodes)?,
     };
     // Elsewhere packets are queued before their source is translated.
     let dialled = translations::find(&table.nodes);
@@ -200,7 +206,7 @@ fn start_loop<Q: PacketQueue + Send + 'static>(
     let (tracer, writer, of_copies) = trace.map_or((None, None, None), |opened| {
         (Some(opened.tracer), Some(opened.writer), opened.of_copies)
     });
-    let (mut message_reader, watcher) = open_watch(options.wire, &table, &plan)?.unzip();
+    let (mut message_reader, watcher) = open_watch(options, &table, &plan)?.unzip();
     if let Some(reader) = message_reader.as_mut().filter(|_| places.is_ok()) {
         reader.start_program(&table)?;
     }
@@ -321,10 +327,11 @@ fn open_trace(
 }
 
 fn open_watch(
-    copy: Option<monitor::Copy<'_>>,
+    options: &Options<'_>,
     table: &Table,
     plan: &Plan,
 ) -> Result<Option<(MessageReader, Watcher)>, Error> {
+    let copy = options.wire;
     let mut opened = monitor::open(table, copy).map_err(|e| {
         let shown = match copy {
             Some(monitor::Copy::File(path, _)) => path,
@@ -337,7 +344,7 @@ fn open_watch(
         )
     })?;
     if let Some((reader, _)) = &mut opened {
-        for ends in closed_connections::find(plan, &table.nodes) {
+        for ends in closed_connections::find(plan, &table.nodes, options.closed) {
             reader.reader().ignore_closed(ends);
         }
     }

@@ -38,7 +38,9 @@ pub(super) fn all_needed(table: &Table, plan: &Plan, options: &Options<'_>) -> O
     let by_sender = drops_unknown.then_some("`unattributed: drop`");
     // Copies have the fragments of a large datagram, and the queue has all of it.
     let by_protocol = table.protocol.filter(|it| it.quirks.has_datagrams).map(|_| "`framing: udp`");
-    let why = options.inline.or(by_queue).or(by_sender).or(by_protocol).map(str::to_owned);
+    let by_host = options.alone.map(|_| "only one node is on this host");
+    let why =
+        options.inline.or(by_host).or(by_queue).or(by_sender).or(by_protocol).map(str::to_owned);
     let by_rule = || {
         let (rule, why) = table.needs_all_links()?;
         Some(format!("rule \"{rule}\": {}", why.why()))

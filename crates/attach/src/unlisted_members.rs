@@ -7,6 +7,7 @@ use raftq_core::packet::{Endpoint, NodeId};
 use raftq_core::rules::table::NodeBits;
 use raftq_datapath::socket_lookup;
 use raftq_kernel::net::listeners::Sockets;
+use raftq_kernel::net::topology::{Hook, Site};
 use raftq_results::gap::{Gap, Missing};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -24,11 +25,13 @@ pub struct UnlistedMembers {
 }
 
 impl UnlistedMembers {
-    /// Looks at the sockets of the nodes, if all are on this host and keep their addresses.
+    /// Looks at the sockets of the nodes, as far as they are on this host and keep their addresses.
     pub fn look(&mut self, attached: &Attached) -> io::Result<()> {
         let (table, mut homes) = (&attached.table, attached.homes());
         let members = &attached.nodes()[..table.members().len()];
-        let homes = (0..members.len()).map(|node| homes.remove(&NodeId::at(node)).flatten());
+        let elsewhere = attached.plan.elsewhere(members.len());
+        let here = (0..members.len()).map(NodeId::at).filter(|node| !elsewhere.contains(node));
+        let homes = here.map(|node| homes.remove(&node).flatten());
         let homes: Option<BTreeMap<_, _>> = homes.map(|ns| ns.map(|ns| (ns.id(), ns))).collect();
         let is_waived = table.optional_nodes == NodeBits::MAX;
         let may_move = members.iter().any(|node| node.container().is_some());
@@ -37,10 +40,14 @@ impl UnlistedMembers {
         let ports: BTreeSet<u16> = self.of_nodes.iter().map(|end| end.port).collect();
         let (mut opened, mut accepted) = (Vec::new(), BTreeSet::new());
         for (id, ns) in homes {
-            let site = attached.plan.sites.iter().find(|it| it.shared && it.ns.id() == id);
+            // On a host of several, other programs may use the same ports.
+            let is_here = |it: &&Site| (it.shared || it.is_part) && it.ns.id() == id;
+            let site = attached.plan.sites.iter().find(is_here).filter(|it| it.hook == Hook::Input);
             let mut owners = site.map(|it| socket_lookup::open_owners(table, it)).transpose()?;
             if let Some(owners) = &mut owners {
                 owners.refresh()?;
+            }
+            if let Some(owners) = owners.as_mut().filter(|_| elsewhere.is_empty()) {
                 // With a protocol, the messages of those that dial show them for certain.
                 self.dialled.extend(owners.other_instances(table.protocol.is_none())?);
             }

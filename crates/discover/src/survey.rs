@@ -83,10 +83,13 @@ pub fn all() -> Vec<Seen> {
     among(names::of_this_directory().unwrap_or_else(Container::all))
 }
 
-/// Outside of a project: where a program of this host listens at etcd's port for clients.
+/// Outside of a project: the URL at which a program of this host listens at etcd's port for
+/// clients, or at the one that the user has set.
 #[must_use]
-pub fn etcd() -> Option<std::net::SocketAddr> {
-    raftq_kernel::net::listeners::at_port(2379).filter(|_| !is_in_project())
+pub fn etcd() -> Option<String> {
+    let adapter = Adapter::load("etcd").ok().filter(|_| !is_in_project())?;
+    let at = raftq_kernel::net::listeners::at_port(adapter.ports()["client"])?;
+    Some(format!("{}://{at}", adapter.scheme()))
 }
 
 fn sockets(one: &Container) -> Sockets {

@@ -278,6 +278,9 @@ impl Attached {
     /// Orders the verdict loop to adopt another table of this cluster after `former`, the last one
     /// ordered. Call [`Attached::take_over`] when the loop reports [`Report::Adopted`].
     pub fn adopt(&self, table: Arc<Table>, former: &Table) -> Result<Pending, Error> {
+        if let Some(site) = self.plan.sites.iter().find(|site| site.queues_leaving) {
+            crate::one_host::check_bound(&table, site.local[0])?;
+        }
         let shared = socket_lookup::shared_nodes(&self.plan);
         let prepared = Prepared::new(Arc::clone(&table), Some(former), |n| shared.contains(&n));
         let counters = Arc::clone(prepared.counters());

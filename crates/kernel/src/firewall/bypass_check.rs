@@ -6,7 +6,7 @@
 //! read only then; with the legacy flavour it is read each time. Runs on the main thread, about
 //! once a second; a rule that existed for less than that may be missed.
 
-use super::chains::{Spec, base_chain};
+use super::chains::{Spec, base_chains};
 use super::foreign_rules::{self, EarlierRule, Peers};
 use super::iptables::Installed;
 use super::nftables;
@@ -22,6 +22,7 @@ pub struct BypassCheck {
     installed: Installed,
     ns: NetNs,
     peers: Peers,
+    bases: Vec<&'static str>,
     /// The generation of the rules at the last check (nft only).
     generation: Option<u32>,
     /// Rules that can hide peer packets from ours, and how many packets each had taken when raftq
@@ -69,6 +70,7 @@ impl BypassCheck {
             installed: installed.clone(),
             ns: spec.site.ns.clone(),
             peers: Peers::of(spec, installed.family),
+            bases: base_chains(spec.site),
             generation: None,
             takers: BTreeMap::new(),
             removed: false,
@@ -164,7 +166,8 @@ impl BypassCheck {
     }
 
     fn takers_in(&self, save: &str) -> Vec<EarlierRule> {
-        let Installed { hook, chains, .. } = &self.installed;
-        foreign_rules::takers(save, base_chain(*hook), &chains[0], &self.peers)
+        let of =
+            |base: &&str| foreign_rules::takers(save, base, &self.installed.chains[0], &self.peers);
+        self.bases.iter().flat_map(of).collect()
     }
 }

@@ -72,17 +72,22 @@ impl Jump {
 }
 
 /// The base chain of a hook.
-#[must_use]
-pub fn base_chain(hook: Hook) -> &'static str {
+fn base_chain(hook: Hook) -> &'static str {
     match hook {
         Hook::Input => "INPUT",
         Hook::Bridge => "PREROUTING",
     }
 }
 
+/// The base chains whose other rules may hide peer packets from a site.
+pub(crate) fn base_chains(site: &Site) -> Vec<&'static str> {
+    [base_chain(site.hook)].into_iter().chain(site.queues_leaving.then_some("OUTPUT")).collect()
+}
+
 /// The rules of base chains that lead to ours.
 fn jumps(spec: &Spec<'_>, family: Family) -> Vec<String> {
-    let mut jumps = vec![format!("{} -j {}", base_chain(spec.site.hook), spec.chain)];
+    let mut jumps: Vec<_> =
+        base_chains(spec.site).iter().map(|it| format!("{it} -j {}", spec.chain)).collect();
     // Packets for a published port of the host get the address of their node only after PREROUTING.
     if spec.site.translates && family == Family::V4 {
         jumps.push(format!("FORWARD -m conntrack --ctstate DNAT -j {}", spec.chain));
@@ -216,9 +221,13 @@ pub fn by_address(spec: &Spec<'_>, family: Family, links: Option<&Links>) -> [Ju
     let senders = (0..spec.nodes.len()).map(NodeId::at).filter(|id| spec.site.local != [*id]);
     let senders =
         senders.flat_map(|id| sources(spec, id, family)).collect::<BTreeSet<_>>().into_iter();
-    let receivers = addresses(local(spec), family).into_iter();
+    let own = addresses(local(spec), family);
+    let others = addresses(spec.nodes.iter(), family);
+    let others = others.iter().filter(|it| spec.site.queues_leaving && !own.contains(it));
+    let leaving = others.flat_map(|b| own.iter().map(|a| jump(Some(*a), Some(*b), &port)));
+    let receivers = own.iter().copied();
     [
-        (source, senders.map(|a| jump(Some(a), None, &destination)).collect()),
+        (source, senders.map(|a| jump(Some(a), None, &destination)).chain(leaving).collect()),
         (destination, receivers.map(|a| jump(None, Some(a), &port)).collect()),
     ]
 }
@@ -300,6 +309,7 @@ mod tests {
             families: vec![Family::V4],
             translates: hook == Hook::Bridge,
             is_part: false,
+            queues_leaving: false,
             dialled: Vec::new(),
         }
     }

@@ -6,7 +6,7 @@
 //! packet unless its words clearly exclude it. Next: `bypass_check.rs`, which repeats the check for
 //! as long as raftq is attached.
 
-use super::chains::{CHAIN, Spec, base_chain};
+use super::chains::{CHAIN, Spec, base_chains};
 use super::iptables::Flavour;
 use super::restore;
 use crate::net::topology::{Family, ips};
@@ -32,12 +32,14 @@ pub fn warnings(spec: &Spec<'_>, flavour: Flavour) -> io::Result<Vec<String>> {
 
 /// The same for one family, from a save that was already read.
 pub(crate) fn warnings_in(save: &str, spec: &Spec<'_>, family: Family) -> Vec<String> {
-    let found = beside(save, base_chain(spec.site.hook), spec.chain, &Peers::of(spec, family));
+    let peers = Peers::of(spec, family);
+    let found =
+        base_chains(spec.site).into_iter().flat_map(|it| beside(save, it, spec.chain, &peers));
     let place = match family {
         Family::V4 => format!("iptables of {}", spec.site.ns),
         Family::V6 => format!("ip6tables of {}", spec.site.ns),
     };
-    found.into_iter().map(|sentence| format!("{place}: {sentence}")).collect()
+    found.map(|sentence| format!("{place}: {sentence}")).collect()
 }
 
 /// What peer packets look like in one family.

@@ -58,6 +58,15 @@ pub fn abandoned_at(at: SocketAddr) -> io::Result<BTreeSet<SocketAddr>> {
     Ok(clients)
 }
 
+/// Connections of one namespace, each as the end that sends and the end that receives.
+#[derive(Debug, Default)]
+pub struct Closing {
+    /// Those whose process here has closed them. They may still retransmit.
+    pub orphans: Vec<[Endpoint; 2]>,
+    /// Those whose data a process here can read.
+    pub read: BTreeSet<[Endpoint; 2]>,
+}
+
 /// Lists the TCP sockets of one network namespace, and keeps it alive.
 pub struct Sockets(Diag);
 
@@ -108,9 +117,8 @@ impl Sockets {
         Ok(is_bound)
     }
 
-    /// Both ends of each closed connection that may still retransmit, but whose data no process of
-    /// this namespace can read.
-    pub fn orphaned(&mut self) -> io::Result<Vec<[Endpoint; 2]>> {
+    /// The connections that are being closed, and those that are read.
+    pub fn closing(&mut self) -> io::Result<Closing> {
         let sending = StateFlags::FIN_WAIT1 | StateFlags::CLOSING | StateFlags::LAST_ACK;
         let (mut orphans, mut read) = (Vec::new(), BTreeSet::new());
         self.0.all(Proto::Tcp, &(sending | StateFlags::FIN_WAIT2), |sock| {
@@ -123,8 +131,7 @@ impl Sockets {
         // These have no inode either while they wait to be accepted.
         let open = StateFlags::SYN_RECV | StateFlags::ESTABLISHED | StateFlags::CLOSE_WAIT;
         self.0.all(Proto::Tcp, &open, |sock| _ = read.insert([sock.remote, sock.local]))?;
-        orphans.retain(|ends| !read.contains(ends));
-        Ok(orphans)
+        Ok(Closing { orphans, read })
     }
 
     /// The own and the other end of each established connection that was accepted here.

@@ -66,6 +66,7 @@ impl Family {
 
 /// One namespace in which packets are queued, and the nodes they are queued for.
 #[derive(Clone, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct Site {
     /// The namespace.
     pub ns: NetNs,
@@ -82,6 +83,8 @@ pub struct Site {
     pub translates: bool,
     /// Some nodes of the cluster are on other hosts.
     pub is_part: bool,
+    /// Those hosts have no raftq, so packets to them are queued here, in `mangle OUTPUT`.
+    pub queues_leaving: bool,
     /// The addresses from which responses of nodes arrive here, besides their own.
     pub dialled: Vec<Translated>,
 }
@@ -134,6 +137,16 @@ pub fn plan_part(nodes: &[Node], local: &[NodeId]) -> Result<Plan, Error> {
         }
     }
     namespaces_plan(nodes, &found)
+}
+
+/// The same for the only node of this host, if no other host has a raftq.
+pub fn plan_alone(nodes: &[Node], own: NodeId) -> Result<Plan, Error> {
+    let mut plan = plan_part(nodes, &[own])?;
+    for site in &mut plan.sites {
+        site.queues_leaving = true;
+    }
+    plan.reason += "; packets to other hosts in mangle OUTPUT";
+    Ok(plan)
 }
 
 /// How certain it is that a node is on this host.
@@ -367,8 +380,18 @@ impl Here {
         let hook = Hook::Bridge;
         let (ns, translates) = (self.ns.clone(), tracks_connections(&self.ns));
         let is_part = all.len() < nodes.len();
-        let (shared, dialled) = (false, Vec::new());
-        let site = Site { ns, hook, local: all, shared, families, translates, is_part, dialled };
+        let (shared, queues_leaving, dialled) = Default::default();
+        let site = Site {
+            ns,
+            hook,
+            local: all,
+            shared,
+            families,
+            translates,
+            is_part,
+            queues_leaving,
+            dialled,
+        };
         Ok(Plan { topology: Topology::Bridge, sites: vec![site], reason })
     }
 }
@@ -439,6 +462,7 @@ fn namespaces_plan(nodes: &[Node], found: &[(NodeId, NodeLocation)]) -> Result<P
                 families: Vec::new(),
                 translates: false,
                 is_part: found.len() < nodes.len(),
+                queues_leaving: false,
                 dialled: Vec::new(),
             }),
         }
