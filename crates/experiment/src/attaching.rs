@@ -77,6 +77,8 @@ impl RunState<'_> {
             wire: None,
             inline: None,
             local: None,
+            alone: None,
+            closed: &[],
             observes: true,
             secrets: None,
         }

@@ -318,6 +318,7 @@ impl RunState<'_> {
         probe.allow_latency(partitions::added_latency(&attachment.table).into());
         probe.faults_begin(|from, to| undisturbed.within(from, to).starved_ns);
         self.enter("faults");
+        let ends_nodes = raftq_nemesis::pods::ends_nodes(&attachment.table);
         let (from, optional) = (since(epoch), attachment.table.optional_nodes);
         let Disturbed { observing, done, partitions, fast_clocks, cuts, expected, known } =
             self.disturb(attachment, &host, &loads, &episodes, &failovers)?;
@@ -363,7 +364,8 @@ impl RunState<'_> {
         findings.reported = sampler.finish().map(|all| verdict::on_run_clock(all, epoch.into()));
         let mut outcome = self.observing.take().expect("it is there until now").finish();
         findings.panics = run.read_logs(&logs, &cluster, epoch, &mut outcome);
-        outcome.failovers = failovers;
+        outcome.set_failovers(failovers);
+        outcome.warnings.extend(self.restarts(ends_nodes));
         outcome.gaps.extend(missing);
         description::conclude(&cluster, disagreement.as_deref(), &findings, &mut outcome);
         if let Some(secrets) = secrets.filter(|_| run.writes_tls_keys) {

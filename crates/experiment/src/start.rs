@@ -154,6 +154,9 @@ impl RunState<'_> {
             let mut table = self.run.scenario.rehearse(self.run.protocol())?.table;
             running.leave_out(&mut table);
             self.say(&pinned::plan(&table));
+            if let Some(host) = &*self.foreign.borrow() {
+                running.fit_to_remote_disks(host)?.iter().for_each(|it| self.say(it));
+            }
             cluster.wait_for_leader(adapter.start_within())?;
             let earlier = keys.begin(running)?;
             if earlier > 0 {

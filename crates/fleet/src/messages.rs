@@ -14,6 +14,7 @@
 use super::counters::Counted;
 use flate2::Compression;
 use flate2::read::{ZlibDecoder, ZlibEncoder};
+use raftq_attach::closed_connections::Ends;
 use raftq_common::Error;
 use raftq_common::time::Nanos;
 use raftq_core::engine::{Edge, Reached, SeenTransition, Silenced};
@@ -84,6 +85,9 @@ pub(super) struct Present {
     /// Its later response to [`RequestBody::Find`].
     #[serde(skip)]
     pub(super) nodes: Found,
+    /// The connections from its host to nodes that are closed there, from the same response.
+    #[serde(skip)]
+    pub(super) closed: Vec<Ends>,
 }
 
 /// How certain it is that each node is on a host, or why it is not.
@@ -196,6 +200,8 @@ pub(super) struct Attach {
     /// The digest of the first table, as it is in the bucket.
     pub(super) table: [u8; 32],
     pub(super) local: Vec<NodeId>,
+    /// The closed connections of all hosts.
+    pub(super) closed: Vec<Ends>,
     pub(super) urgent: bool,
     pub(super) inline: bool,
     /// Whether packets are only observed from [`RequestBody::Start`] until

@@ -13,7 +13,7 @@ pub use super::discovered::RoleReport;
 use super::foreign::{Acted, Foreign, NOT_ALLOWED, is_started_by_client};
 use super::healer::{Healer, HealerThread};
 use super::permission::FaultFlags;
-use super::steady::SteadyState;
+use super::steady::{ReportedCommits, SteadyState};
 use raftq_attach::attached::Attached;
 use raftq_common::Error;
 use raftq_common::time::Nanos;
@@ -74,6 +74,9 @@ pub trait SimulatedNodes: Send + Sync {
     /// Whether a member is not as it was before the first fault.
     fn is_unsteady(&self) -> bool;
 
+    /// What the nodes show of commits; `None` if they cannot be asked.
+    fn commits(&self) -> Option<ReportedCommits>;
+
     /// Replaces the threads that do jobs.
     fn worker(&self) -> Box<dyn Jobs>;
 
@@ -93,6 +96,8 @@ pub struct Host {
     pub(super) found: Option<Arc<Found>>,
     /// Its state before the first fault, if its nodes report a status.
     pub(super) steady: Option<Arc<SteadyState>>,
+    /// Whether raftq watches that it commits.
+    pub(super) is_guarded: bool,
     /// The nodes, if raftq did not start them.
     pub(super) foreign: Option<Arc<Foreign>>,
     pub(super) allows: FaultFlags,
@@ -113,7 +118,26 @@ impl Host {
         faults: &[Fault],
     ) -> Self {
         let needs_helpers = foreign.is_local() && faults.iter().any(|fault| fault.host.is_some());
-        Self { foreign: Some(foreign), found, allows, needs_helpers, ..Self::default() }
+        Self {
+            foreign: Some(foreign),
+            found,
+            allows,
+            needs_helpers,
+            is_guarded: true,
+            ..Self::default()
+        }
+    }
+
+    /// The same for the nodes of a user's test, which starts and ends them as it likes.
+    #[must_use]
+    pub fn unguarded(self) -> Self {
+        Self { is_guarded: false, ..self }
+    }
+
+    /// The bytes that the fullest of so many nodes can still store, as their agents report them.
+    #[must_use]
+    pub fn free_disk_space(&self, nodes: usize) -> Option<u64> {
+        (0..nodes).filter_map(|node| self.foreign.as_ref()?.free_space(node)).min()
     }
 
     /// The same, able to start these nodes again if it may stop them.
@@ -155,7 +179,8 @@ impl Host {
     ) -> std::io::Result<Self> {
         let calls = judge.is_some().then(Calls::new).transpose()?.map(Arc::new);
         let judge = judge.map(OnceLock::from).unwrap_or_default();
-        Ok(Self { calls, judge, allows, simulated: Some(nodes), ..Self::default() })
+        let is_guarded = nodes.commits().is_some();
+        Ok(Self { calls, judge, allows, is_guarded, simulated: Some(nodes), ..Self::default() })
     }
 
     /// Begins to wait until all members are back. `None` if raftq does not drive the clients.

@@ -10,10 +10,13 @@ pub mod calls;
 pub mod cluster_host;
 pub mod discovered;
 pub mod foreign;
+pub mod guard;
 pub mod healer;
 pub mod host;
 mod leadership;
 pub mod permission;
+pub mod pods;
+pub mod preview;
 pub mod steady;
 mod worker;
 
@@ -85,6 +88,7 @@ impl<'a> Nemesis<'a> {
             ));
         }
         allowed_faults::check(table, self.hosted.map(|it| (&*it.host, it.reach)))?;
+        self.host().map_or(Ok(()), |host| host.prepare_guard(table))?;
         if let Some(hosted) = self.hosted.filter(|it| it.reach != Reach::Nothing)
             && !table.faults.is_empty()
             && self.worker.is_none()

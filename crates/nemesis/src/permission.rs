@@ -33,6 +33,7 @@
 //! let _ = serde_json::from_str::<raftq_nemesis::permission::Permission>("{}");
 //! ```
 
+use raftq_common::time::Nanos;
 use serde::{Deserialize, Serialize};
 
 /// The option by which a hunt keeps its runs from ending a majority of the nodes.
@@ -50,9 +51,12 @@ pub struct FaultFlags {
     /// all nodes at once and change clocks
     #[arg(long)]
     disposable: bool,
-    /// Accept an outage: allow faults that take the majority from a cluster with a member down
+    /// Accept an outage: allow faults in a degraded cluster, and go on if it stops committing
     #[arg(long)]
     allow_degraded: bool,
+    /// End all faults if the cluster commits nothing for this long [default: the adapter's]
+    #[arg(long, value_name = "TIME", value_parser = failover_time)]
+    failover_within: Option<Nanos>,
     #[arg(long, hide = true)]
     only_minority: bool,
 }
@@ -87,6 +91,10 @@ impl FaultFlags {
         self.allow_degraded
     }
 
+    pub(super) fn failover_within(self) -> Option<Nanos> {
+        self.failover_within
+    }
+
     pub(super) fn ends_only_minority(self) -> bool {
         self.only_minority
     }
@@ -99,8 +107,16 @@ impl FaultFlags {
             (self.allow_degraded, "--allow-degraded"),
             (self.only_minority, ONLY_MINORITY),
         ];
-        all.into_iter().filter(|(is_set, _)| *is_set).map(|(_, word)| word.to_owned())
+        let limit =
+            self.failover_within.map(|it| format!("--failover-within={}ms", it.0 / 1_000_000));
+        all.into_iter().filter(|(is_set, _)| *is_set).map(|(_, word)| word.to_owned()).chain(limit)
     }
+}
+
+/// Signs of a commit may be a second apart in a healthy cluster.
+fn failover_time(text: &str) -> Result<Nanos, String> {
+    let time = Some(raftq_core::rules::duration(text)?).filter(|it| *it >= Nanos::from_secs(2));
+    time.ok_or_else(|| "it has to be at least 2s".into())
 }
 
 impl Permission {

@@ -27,8 +27,12 @@ const FREE_SHARE: u64 = 5;
 /// With less space, in bytes, raftq writes nothing.
 const FREE_MIN: u64 = 1_000_000;
 
+/// The free space that is assumed for disks that raftq cannot see.
+const FREE_ASSUMED: u64 = 5_000_000;
+
 /// How etcd, NATS and the kernel report a lack of space.
-const FULL: [&str; 5] = [
+const FULL: [&str; 6] = [
+    "resource limits exceeded",
     "space exceeded",
     "maximum bytes exceeded",
     "insufficient storage",
@@ -40,6 +44,8 @@ const FULL: [&str; 5] = [
 #[derive(Debug)]
 pub struct WriteBudget {
     counts: Mutex<Counts>,
+    /// Whether the user has set the limit.
+    is_given: bool,
 }
 
 #[derive(Debug, Default)]
@@ -59,13 +65,32 @@ struct Usage {
     bytes: u64,
     /// Whether the cluster has reported that it is out of space.
     is_full: bool,
+    /// The least free space that it has found, in bytes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    free_space: Option<u64>,
 }
 
 impl WriteBudget {
-    /// With a limit of `max` bytes.
+    /// With the limit that the user has `given`, in bytes, or else the `usual` one.
     #[must_use]
-    pub fn new(max: u64) -> Self {
-        Self { counts: Mutex::new(Counts { max, ..Counts::default() }) }
+    pub fn new(given: Option<u64>, usual: u64) -> Self {
+        let counts = Counts { max: given.unwrap_or(usual), ..Counts::default() };
+        Self { counts: Mutex::new(counts), is_given: given.is_some() }
+    }
+
+    /// As [`WriteBudget::fit`]. Returns a warning if the free space is not known.
+    pub(super) fn fit_to_disks(&self, free_space: Option<u64>) -> Result<Option<String>, Error> {
+        if let Some(bytes) = free_space {
+            return self.fit(bytes).map(|()| None);
+        }
+        if !self.is_given {
+            let mut counts = self.counts();
+            counts.max = counts.max.min(FREE_ASSUMED / FREE_SHARE);
+        }
+        Ok(Some(format!(
+            "raftq does not see the disks of the nodes, and writes at most {self}; --write-max \
+             sets another limit"
+        )))
     }
 
     /// Lowers the limit for a cluster with so many free bytes, or refuses that cluster.
@@ -79,10 +104,7 @@ impl WriteBudget {
                 "free some space, or raise its quota; `raftq cut` needs none",
             ));
         }
-        let mut counts = self.counts();
-        let fitting = (counts.earlier + free_space / FREE_SHARE) / 1_000 * 1_000;
-        counts.is_lowered |= fitting < counts.max;
-        counts.max = counts.max.min(fitting);
+        self.counts().fit(free_space);
         Ok(())
     }
 
@@ -161,8 +183,9 @@ impl WriteBudget {
     pub fn add_run(&self, directory: &Path) {
         let text = StoredRun::at(directory).text(WRITTEN).unwrap_or_default();
         let mut counts = self.counts();
-        let estimate = Usage { bytes: counts.largest, is_full: false };
+        let estimate = Usage { bytes: counts.largest, ..Usage::default() };
         counts.usage = serde_json::from_str(&text).unwrap_or(estimate);
+        counts.usage.free_space.into_iter().for_each(|bytes| counts.fit(bytes));
         counts.end_run();
     }
 }
@@ -174,6 +197,13 @@ impl std::fmt::Display for WriteBudget {
 }
 
 impl Counts {
+    fn fit(&mut self, free_space: u64) {
+        let fitting = self.earlier.saturating_add(free_space / FREE_SHARE) / 1_000 * 1_000;
+        self.is_lowered |= fitting < self.max;
+        self.max = self.max.min(fitting);
+        self.usage.free_space = self.usage.free_space.into_iter().chain([free_space]).min();
+    }
+
     fn end_run(&mut self) {
         let bytes = std::mem::take(&mut self.usage.bytes);
         (self.earlier, self.largest) =

@@ -74,7 +74,7 @@ impl Left {
         if !self.prefix.starts_with(PREFIX) {
             return Err(Error::input(format!("raftq removes only keys under `{PREFIX}`")));
         }
-        let budget = Arc::new(WriteBudget::new(0));
+        let budget = Arc::new(WriteBudget::new(None, 0));
         let wanted = Wanted { budget, target: self.target.clone(), allows: FaultFlags::default() };
         let (adapter, deadline) = (Adapter::load(&self.adapter)?, Deadline::after(PATIENCE));
         self.pinned.restore();

@@ -28,7 +28,7 @@ use raftq_discover::{member_states, pinned};
 use raftq_fleet::controller::Fleet;
 use raftq_harness::adapter::{Adapter, NodePlace};
 use raftq_harness::clients::Sessions;
-use raftq_harness::cluster::{Cluster, Machine, Roles};
+use raftq_harness::cluster::{Cluster, Machine, Roles, View};
 use raftq_nemesis::allowed_faults::{check_reversible, foreign_reach};
 use raftq_nemesis::cluster_host::leave_out_if;
 use raftq_nemesis::discovered::Found;
@@ -37,7 +37,8 @@ use raftq_nemesis::discovered::target::Target;
 use raftq_nemesis::foreign::Foreign;
 use raftq_nemesis::host::Host;
 use raftq_nemesis::permission::FaultFlags;
-use raftq_nemesis::steady::{SteadyState, UNKNOWN};
+use raftq_nemesis::pods::Pods;
+use raftq_nemesis::steady::{SteadyState, unanswered};
 use raftq_scenario::NODES_MAX;
 use std::path::Path;
 use std::sync::Arc;
@@ -65,6 +66,7 @@ pub struct Running {
     pub steady: Option<Arc<SteadyState>>,
     /// What the user has to know of that state.
     pub warnings: Vec<String>,
+    pods: Pods,
     places: Vec<NodePlace>,
     hurry: Hurry,
 }
@@ -75,16 +77,23 @@ impl Running {
         adapter.check_variables()?;
         let running = Self::find(wanted, adapter)?;
         let steady = SteadyState::record(&running.found)?;
-        let mut warnings: Vec<String> =
-            steady.as_ref().map_or(vec![UNKNOWN.into()], |it| it.warnings().collect());
-        let quota = running.found.free_space().unwrap_or_else(|why| {
-            warnings.push(format!("raftq cannot read the free space: {}", shown(&why)));
-            None
-        });
-        if let Some(least) = quota.into_iter().chain(running.found.free_disk_space()).min() {
-            wanted.budget.fit(least)?;
+        let mut warnings: Vec<String> = steady
+            .as_ref()
+            .map_or_else(|| vec![unanswered(&running.found)], |it| it.warnings().collect());
+        for quota in running.found.free_space() {
+            match quota {
+                Ok(bytes) => wanted.budget.fit(bytes)?,
+                Err(why) => {
+                    warnings.push(format!("raftq cannot read the free space: {}", shown(&why)));
+                }
+            }
         }
-        Ok(Self { steady, warnings, ..running })
+        // Agents report the disks once raftq is attached.
+        if !wanted.target.is_remote {
+            warnings.extend(wanted.budget.fit_to_disks(running.found.free_disk_space())?);
+        }
+        let pods = Pods::look(running.found.nodes().unwrap_or_default());
+        Ok(Self { steady, warnings, pods, ..running })
     }
 
     /// Only finds the cluster.
@@ -103,6 +112,7 @@ impl Running {
             adapter,
             steady: None,
             warnings: Vec::new(),
+            pods: Pods::default(),
             places,
             hurry: Hurry::default(),
         })
@@ -148,6 +158,17 @@ impl Running {
         )
     }
 
+    /// Lowers the budget to the disks that the agents report. Returns what the user has to know.
+    pub(super) fn fit_to_remote_disks(&self, host: &Host) -> Result<Option<String>, Error> {
+        if !self.wanted.target.is_remote {
+            return Ok(None);
+        }
+        let (budget, before) = (self.budget(), self.budget().left());
+        let unknown = budget.fit_to_disks(host.free_disk_space(self.places.len()))?;
+        let lowered = || format!("the disks have little free space: writing at most {budget}");
+        Ok(unknown.or_else(|| (budget.left() < before).then(lowered)))
+    }
+
     /// What may still be written there.
     #[must_use]
     pub fn budget(&self) -> &WriteBudget {
@@ -164,25 +185,34 @@ impl Running {
         self.hurry.begin();
     }
 
-    /// Stops asking the members. The function asks them again, and returns their states.
-    pub fn into_last_look(self) -> impl FnOnce() -> String {
+    /// Stops asking the members. The function asks them again. It returns their states, and the
+    /// members that have stopped responding since the first fault.
+    pub fn into_last_look(self) -> impl FnOnce() -> (String, Vec<String>) {
         let (names, nodes) = (self.found.node_names(), self.found.nodes().map(<[_]>::to_vec));
+        let responded = |i| self.found.view(i).status.is_some();
+        let responded: Vec<bool> = (0..names.len()).map(responded).collect();
         let Self { wanted, adapter, places, .. } = self;
         move || {
+            let lost = |view: &dyn Fn(usize) -> View| {
+                let lost = (0..names.len()).filter(|i| responded[*i] && view(*i).status.is_none());
+                lost.map(|i| names[i].clone()).collect()
+            };
             // Containers may have other addresses by now.
             if let Some(nodes) = nodes {
                 return Self::find(&wanted, &adapter).map_or_else(
                     |error| {
                         let local = (!wanted.target.is_remote)
                             .then(|| member_states::of_containers(&nodes));
-                        local.flatten().unwrap_or(format!("raftq: warning: {error}\n"))
+                        let states =
+                            local.flatten().unwrap_or(format!("raftq: warning: {error}\n"));
+                        (states, vec!["a member".into()])
                     },
-                    |now| now.found.states(),
+                    |now| (now.found.states(), lost(&|i| now.found.view(i))),
                 );
             }
             let roles = Roles::start(&adapter, &places, Path::new("/proc/self/ns/net"));
             let view = |i| roles.as_ref().map(|it| it.view(i)).unwrap_or_default();
-            member_states::reported(&names, view)
+            (member_states::reported(&names, view), lost(&view))
         }
     }
 

@@ -2,16 +2,19 @@
 //! clients succeed, and at the end the members have to be back.
 
 use super::Running;
+use super::keys::PREFIX;
 use crate::loads::{self, Loads};
 use crate::verdict::Findings;
-use crate::{RunState, recovery};
+use crate::{Experiment, RunState, recovery};
 use raftq_common::Error;
 use raftq_common::clock::{Deadline, interrupted, now, since};
 use raftq_common::time::Nanos;
+use raftq_control::status;
 use raftq_core::membership::NodeBits;
-use raftq_core::rules::Table;
+use raftq_core::rules::{Table, matrix};
 use raftq_harness::cluster::Cluster;
 use raftq_harness::system::Request;
+use raftq_nemesis::preview::Preview;
 use raftq_nemesis::steady::Unasked;
 use raftq_results::gap::Gap;
 use std::sync::Arc;
@@ -42,9 +45,10 @@ impl Running {
     /// Refuses rules that may take the majority from a degraded cluster, if they must not.
     pub(crate) fn admit(&self, mut table: Table) -> Result<(), Error> {
         self.describe(&mut table);
+        self.pods.admit(&table, self.wanted.allows)?;
         match &self.steady {
             Some(steady) => steady.admit(&table, self.wanted.allows),
-            None => Unasked::admit(&table, self.wanted.allows).map(drop),
+            None => Unasked::admit(&table, None, self.wanted.allows).map(drop),
         }
     }
 
@@ -56,9 +60,53 @@ impl Running {
             None => Unasked::look(nodes, 0).refuse_degraded(what, allows),
         }
     }
+
+    /// What `--dry-run` prints. Without a `table`, it is for a hunt.
+    #[must_use]
+    pub fn preview(
+        &self,
+        table: Option<&Table>,
+        faults: String,
+        max_downtime: Option<Nanos>,
+    ) -> String {
+        let preview = Preview {
+            found: Some(&self.found),
+            steady: self.steady.as_deref(),
+            pods: &self.pods,
+            allows: self.wanted.allows,
+            table,
+            faults,
+            writes: Some(format!(
+                "at most {}, under `{PREFIX}`; the keys are removed afterwards",
+                self.budget()
+            )),
+            max_downtime,
+        };
+        preview.to_string()
+    }
+}
+
+impl Experiment {
+    /// Prints what would be done to the running cluster. Fails if that would be refused.
+    pub fn dry_run(&self) -> Result<(), Error> {
+        let Some(running) = &self.running else { return Ok(()) };
+        let mut table = self.scenario.rehearse(self.protocol())?.table;
+        let left_out = running.leave_out(&mut table);
+        let max_downtime = self.probe.as_ref().and_then(|it| it.max_downtime);
+        status::print(&running.preview(Some(&table), matrix(&table), max_downtime));
+        for warning in left_out.iter().chain(&running.warnings) {
+            status::put(&format!("raftq: warning: {warning}\n"));
+        }
+        running.admit(table)
+    }
 }
 
 impl RunState<'_> {
+    /// A warning for each pod that was restarted, unless the rules have asked for that.
+    pub(crate) fn restarts(&self, ends_nodes: bool) -> Vec<String> {
+        self.run.running.iter().flat_map(|it| it.pods.restarts(ends_nodes)).collect()
+    }
+
     /// The shortest timeout for clients. After each timeout a client connects again, and those
     /// handshakes can overload a slow cluster. So the time of a write includes its connection.
     pub(crate) fn least_timeout(&self, cluster: &Arc<Cluster>) -> Nanos {

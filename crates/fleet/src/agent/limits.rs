@@ -96,7 +96,7 @@ impl Allowed {
             | RequestBody::Fetch { .. }
             | RequestBody::Forget(_) => self.program(),
             RequestBody::Attach(_)
-            | RequestBody::Node(_, NodeRequest::Loss)
+            | RequestBody::Node(_, NodeRequest::Loss | NodeRequest::FreeSpace)
             | RequestBody::Leave
             | RequestBody::Time
             | RequestBody::Start(_)

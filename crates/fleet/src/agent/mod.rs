@@ -29,6 +29,7 @@ use super::{NO_LOGIN, host_name, lock, no_key, signed, validate};
 use admission::Gate;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use current_run::Joined;
+use raftq_attach::closed_connections::{self, Ends};
 use raftq_bus::{Access, Bus, PublicKey, Received, Reply};
 use raftq_common::time::Nanos;
 use raftq_common::{Error, clock};
@@ -259,12 +260,14 @@ impl Agent<'_> {
             controller: self.gate.key.as_ref().map(PublicKey::to_string),
             programs: self.options.allowed.programs(),
             nodes: Found::new(),
+            closed: Vec::new(),
         })
     }
 }
 
-fn look_for(nodes: &[Node]) -> Result<Found, Error> {
-    Ok(topology::look_for(nodes)?.into_iter().map(|one| one.map_err(|e| e.message)).collect())
+fn look_for(nodes: &[Node]) -> Result<(Found, Vec<Ends>), Error> {
+    let found = topology::look_for(nodes)?.into_iter().map(|one| one.map_err(|e| e.message));
+    Ok((found.collect(), closed_connections::towards(nodes)))
 }
 
 /// Reads a request that is signed, new, valid and allowed.

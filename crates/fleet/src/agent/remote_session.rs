@@ -106,6 +106,8 @@ pub(super) fn run(
             wire: table.protocol.map(|_| monitor::Copy::Host(&send)),
             inline: attach.inline.then_some("--inline"),
             local: Some(&attach.local),
+            alone: None,
+            closed: &attach.closed,
             observes: attach.observes,
             secrets: None,
         },

@@ -12,6 +12,7 @@ use crate::self_check::check;
 use crate::signed::digest;
 use crate::wire::Merged;
 use raftq_attach::attached::Attached;
+use raftq_attach::closed_connections::{Ends, REPORTED_MAX};
 use raftq_attach::{Options, remote_hosts};
 use raftq_common::time::Nanos;
 use raftq_common::{Error, clock};
@@ -39,13 +40,14 @@ impl Fleet {
     /// Has all agents attach to their nodes. Called once.
     pub fn attach(&self, table: Arc<Table>, options: &Options<'_>) -> Result<Attached, Error> {
         check(&table, &self.settings.access, Some(self.bus.is_clustered()))?;
-        let mut hosts = self.hosts(&table)?;
+        let (mut hosts, closed) = self.hosts(&table)?;
         let capture = options.pcap.map(open).transpose()?;
         let first = Versioned { run: self.run.clone(), version: 0, table: Table::clone(&table) };
         let first = encode(&first);
         let signed = digest(&first);
         self.bucket.put(TABLE, first).map_err(error)?;
-        let there = attach_all(&mut hosts, options, signed)?;
+        let there =
+            attach_all(&mut hosts, &Options { closed: &closed, ..options.clone() }, signed)?;
         let described =
             |host: &Host| format!("{} on {}", host.nodes(&table).join(" and "), host.link.host);
         let reason = hosts.iter().map(described).collect::<Vec<_>>().join(", ");
@@ -111,12 +113,14 @@ impl Fleet {
     }
 
     /// The hosts of the nodes. Those of an experiment have joined already, one for each node.
-    fn hosts(&self, table: &Table) -> Result<Vec<Host>, Error> {
+    fn hosts(&self, table: &Table) -> Result<(Vec<Host>, Vec<Ends>), Error> {
+        let mut closed = Vec::new();
         let nodes = (0..table.nodes.len()).map(NodeId::at);
         let mut locals: Vec<_> = nodes.clone().map(|node| vec![node]).collect();
         if self.joined.borrow().is_empty() {
             let placed = self.find(table)?;
             self.join(placed.iter().map(|place| &place.agent))?;
+            closed.extend(placed.iter().flat_map(|it| it.agent.closed.iter().take(REPORTED_MAX)));
             locals = placed.into_iter().map(|place| place.local).collect();
         }
         let links = self.joined.borrow().clone().into_iter();
@@ -124,7 +128,7 @@ impl Fleet {
             links.zip(locals).map(|(link, local)| Host::new(link, local)).collect();
         let homes = nodes.filter_map(|node| hosts.iter().find(|host| host.local.contains(&node)));
         self.agents.get_or_init(|| homes.map(|host| host.link.clone()).collect());
-        Ok(hosts)
+        Ok((hosts, closed))
     }
 }
 
@@ -148,6 +152,7 @@ fn attach_all(
     let attach = |host: &Host| Attach {
         table,
         local: host.local.clone(),
+        closed: options.closed.to_vec(),
         urgent: options.urgent,
         inline: options.inline.is_some(),
         observes: options.observes,

@@ -64,8 +64,9 @@ impl Fleet {
             };
             let answers = ask_all(links.iter().zip(new.iter().map(find)), FIND_MAX);
             for (one, (answer, _)) in new.into_iter().zip(answers) {
-                let none = |why: Error| vec![Err(why.to_string()); table.nodes.len()];
-                present.push(Present { nodes: answer.unwrap_or_else(none), ..one });
+                let none = |why: Error| (vec![Err(why.to_string()); table.nodes.len()], Vec::new());
+                let (nodes, closed) = answer.unwrap_or_else(none);
+                present.push(Present { nodes, closed, ..one });
             }
             let is_here =
                 |i: usize| present.iter().any(|p| p.nodes.get(i) == Some(&Ok(Nearness::Here)));

@@ -61,10 +61,14 @@ pub(super) fn assign(table: &Table, present: &[Present]) -> Result<Vec<Placed>, 
             [a, b, ..] => {
                 return Err(Error::with_hint(
                     format!(
-                        "node {}: {} and {} both have its address",
-                        node.name, present[*a].host, present[*b].host
+                        "node {}: {} and {} both have its address {}",
+                        node.name,
+                        present[*a].host,
+                        present[*b].host,
+                        node.endpoints[0].socket_addr().ip()
                     ),
-                    "use addresses that are unique in the whole cluster",
+                    "use addresses that are unique in the whole cluster; a host name may resolve to a \
+                     loopback address here",
                 ));
             }
         }
@@ -144,6 +148,7 @@ mod tests {
             controller: None,
             programs: true,
             nodes: nodes.iter().map(|one| one.map_err(str::to_owned)).collect(),
+            closed: Vec::new(),
         }
     }
 

@@ -11,7 +11,7 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 /// The port of a server that raftq configures. Not the usual one, which a node under test may need.
-pub(super) const PORT: u16 = 4747;
+pub const PORT: u16 = 4747;
 
 /// The seed with which agents and controller log in.
 pub(super) const LOGIN: &str = "key";

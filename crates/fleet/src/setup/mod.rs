@@ -12,13 +12,15 @@ pub use ssh::Ssh;
 use super::NO_LOGIN;
 use super::agent::{Allowed, READY};
 use super::messages::error;
-use keys::{LOGIN, PORT, PUBLIC, SERVER, SIGNING, URL, write};
+use keys::{LOGIN, PUBLIC, SERVER, SIGNING, URL, write};
 use raftq_bus::{Access, Bus};
 use raftq_common::Error;
 use raftq_harness::adapter::Adapter;
 use std::fs;
 use std::net::SocketAddr;
 use std::path::Path;
+
+pub use keys::PORT;
 
 /// The list of hosts in the user's directory.
 const HOSTS: &str = "hosts.json";

@@ -62,6 +62,13 @@ impl Claims {
         first.filter(|_| of_last.all(|other| other == first))
     }
 
+    /// A URL at which a node responds that is no member, while members respond at others.
+    pub(super) fn stranger(&self) -> Option<usize> {
+        let is_member = |it: &Claim| self.with_id(it.member.as_ref()).is_some();
+        let are_known = self.ids.iter().all(Option::is_some) && self.answers.iter().any(is_member);
+        self.answers.iter().position(|it| are_known && it.member.is_some() && !is_member(it))
+    }
+
     fn with_id(&self, id: Option<&String>) -> Option<usize> {
         id.and_then(|id| self.ids.iter().position(|own| own.as_ref() == Some(id)))
     }
@@ -79,6 +86,7 @@ mod tests {
             leader: Some(leader.into()),
             member: Some(id.into()),
             term: Some(term),
+            index: None,
         };
         Claim { named_by: named_by.into(), member: Some(id.into()), status: Some(status) }
     }
@@ -127,7 +135,7 @@ mod tests {
         let both = vec![says(&[0], "a", "a", 0), says(&[1], "b", "b", 0)];
         assert_eq!(claims(IDS, both).leader(), None);
         let stranger = claims(IDS, vec![says(&[0], "x", "x", 9), says(&[1], "b", "b", 3)]);
-        assert_eq!(stranger.leader(), None);
+        assert_eq!((stranger.leader(), stranger.stranger()), (None, Some(0)));
         assert_eq!(claims(IDS, Vec::new()).leader(), None);
     }
 }

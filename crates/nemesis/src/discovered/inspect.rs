@@ -13,6 +13,17 @@ impl Found {
         &self.adapter
     }
 
+    /// Fails if the responses come from more than one cluster.
+    pub(crate) fn check_one_cluster(&self) -> Result<(), Error> {
+        let Some(url) = self.claims().stranger() else { return Ok(()) };
+        let place = &self.asked_places[url];
+        let at = SocketAddr::new(place.address, place.ports["client"]);
+        Err(Error::with_hint(
+            format!("the node at {at} is no member of the cluster of {}", self.names()),
+            "name one cluster with --attach, and leave out a --client-port of another one",
+        ))
+    }
+
     /// Whether a node has a URL of its own, so that its silence means something.
     pub(crate) fn is_asked(&self, node: usize) -> bool {
         self.places[node].is_some()
@@ -32,13 +43,17 @@ impl Found {
         self.asked.iter().enumerate().map(connect).collect()
     }
 
-    /// The bytes that the fullest node can still store. It fails if no node reports them.
-    pub fn free_space(&self) -> Result<Option<u64>, String> {
-        let inspectors = self.inspectors().map_err(|e| e.message)?;
-        let all: Vec<_> =
-            inspectors.into_iter().map(|(_, mut it)| it.free_space(ANSWER_MAX)).collect();
-        let least = all.iter().flatten().copied().min().map(Ok);
-        least.or_else(|| all.into_iter().next()).unwrap_or(Ok(None))
+    /// The bytes that the fullest node can still store, for each limit that the adapter can read.
+    /// That fails if no node reports them.
+    #[must_use]
+    pub fn free_space(&self) -> Vec<Result<u64, String>> {
+        let all = match self.inspectors() {
+            Ok(all) => all.into_iter().map(|(_, mut it)| it.free_space(ANSWER_MAX)),
+            Err(error) => return vec![Err(error.message)],
+        };
+        // A number is less than an error.
+        let least = |a: Vec<_>, b| a.into_iter().zip(b).map(|(a, b)| Ord::min(a, b)).collect();
+        all.reduce(least).unwrap_or_default()
     }
 
     /// The same by the disks of the nodes that run on this host.

@@ -30,6 +30,7 @@ use raftq_controller::job::Done;
 use raftq_core::packet::NodeId;
 use raftq_core::rules::host_faults::{Activation, HostFault, Observed};
 use raftq_core::rules::table::Node;
+use raftq_discover::disks;
 use raftq_harness::cluster::NodeAction;
 use raftq_kernel::net::netns::NetNs;
 use raftq_kernel::net::topology;
@@ -57,6 +58,8 @@ const ENDED_EARLY: &str = "the fault had ended early, when the node was ended or
 const FOLLOWED_WITHIN: Duration = Duration::from_secs(1);
 
 /// How often its state is read meanwhile.
+pub(crate) use units::seems_to_leave;
+
 const STEP: Duration = Duration::from_millis(10);
 
 /// What was observed of an action, or why it has failed.
@@ -69,6 +72,8 @@ pub enum NodeRequest {
     Act(Claim, NodeAction),
     /// What would be lost if the node ended.
     Loss,
+    /// The free bytes on its disk. The response has them as a decimal number, if they are known.
+    FreeSpace,
 }
 
 /// Sends a request to the agent of a node.
@@ -123,7 +128,17 @@ impl Foreign {
         match request {
             NodeRequest::Act(claim, action) => self.act_here(*claim, node, action, false),
             NodeRequest::Loss => Ok(Observed::Done(loss::here(&self.site()?.0, node))),
+            NodeRequest::FreeSpace => {
+                let (site, _) = self.site()?;
+                let peers = site.nodes[node].endpoints.iter().take(1).map(|it| it.socket_addr());
+                Ok(Observed::Done(disks::free_space(peers).map(|it| it.to_string())))
+            }
         }
+    }
+
+    /// The free bytes on the disk of a node, if its agent reports them.
+    pub(super) fn free_space(&self, node: usize) -> Option<u64> {
+        self.agents.as_ref()?(node, NodeRequest::FreeSpace).ok()?.remark()?.parse().ok()
     }
 
     /// Why the end of one of these nodes cannot be undone, as far as that can be found out now.

@@ -14,6 +14,11 @@ const START: [&str; 2] = ["start", "--no-block"];
 /// Words in commands that change the members, such as `consul leave` and `etcdctl member remove`.
 const LEAVING: [&str; 5] = ["leave", "remove", "forget", "decommission", "drain"];
 
+/// Whether a command seems to take its node out of the cluster.
+pub(crate) fn seems_to_leave(command: &str) -> bool {
+    command.split(|c: char| !c.is_alphabetic()).any(|word| LEAVING.contains(&word))
+}
+
 /// The unit of a node, if it is given by one. Fails unless stopping it ends only this node.
 pub(super) fn of(site: &Site, node: usize) -> Result<Option<Unit>, String> {
     let Some(name) = site.nodes[node].unit() else { return Ok(None) };
@@ -48,9 +53,7 @@ pub(super) fn loss(unit: &Unit, written: &[PathBuf]) -> Option<String> {
     if let Some(key) = ["FailureAction", "SuccessAction", "OnFailure"].into_iter().find(is_set) {
         return Some(format!("{name} has {key}={}", unit.get(key)));
     }
-    let leaves = |key: &&str| {
-        unit.get(key).split(|c: char| !c.is_alphabetic()).any(|word| LEAVING.contains(&word))
-    };
+    let leaves = |key: &&str| seems_to_leave(unit.get(key));
     if let Some(key) = ["ExecStop", "ExecStopPost"].into_iter().find(leaves) {
         return Some(format!("{key}= of {name} seems to take the node out of its cluster"));
     }

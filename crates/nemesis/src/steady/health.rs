@@ -1,17 +1,30 @@
 //! Who votes in a running cluster, who works, and which faults it can still afford. Pure.
 
 use raftq_common::time::Nanos;
-use raftq_core::membership::{Membership, NodeBits};
-use raftq_core::packet::{LinkId, NodeId};
+use raftq_controller::quorum::{Damage, may_cut};
+use raftq_core::membership::{Membership, NodeBits, Quorums};
+use raftq_core::packet::NodeId;
 use raftq_core::rules::Table;
 use raftq_core::rules::table::binding::Draws;
-use raftq_core::rules::table::{Action, ProcessAction};
+use raftq_core::rules::table::{ProcessAction, Window};
+use std::collections::BTreeSet;
 
 /// How many draws of random nodes are tried for each rule.
 const DRAWS: u64 = 32;
 
-/// A longer delay may exceed an election timeout or a lease.
-const DELAY_MAX: Nanos = Nanos::from_millis(100);
+/// How many starts of each rule are examined for overlaps, and how many in all.
+const STARTS: usize = 16;
+const STARTS_MAX: usize = 256;
+
+/// The problem of a node that works, but could not help to commit at once.
+pub(super) const BEHIND: &str = "is far behind the leader";
+
+/// A rule or a fault, with its nodes.
+struct Planned<'t> {
+    name: &'t str,
+    window: Window,
+    damage: Damage,
+}
 
 /// One node at one moment.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,6 +44,10 @@ pub(super) struct Health {
     /// The voters that the cluster lists, and that are none of the nodes.
     pub(super) absent: Vec<String>,
     pub(super) leader: Option<usize>,
+    /// What the cluster itself finds wrong.
+    pub(super) problems: BTreeSet<String>,
+    /// Why its list of members could not be read, although raftq may read it.
+    pub(super) unread: Option<String>,
 }
 
 impl Health {
@@ -49,18 +66,33 @@ impl Health {
         Membership { absent: all - working.count_ones(), ..Membership::of(working) }
     }
 
-    /// Why the cluster survives fewer faults than it is meant to, if that is so.
-    pub(super) fn degradation(&self) -> Option<String> {
+    /// Whether a quorum would work if its members were not behind.
+    pub(super) fn waits_for_catching_up(&self) -> bool {
+        let runs =
+            |it: &NodeHealth| it.votes && it.problem.as_deref().is_none_or(|it| it == BEHIND);
+        let all = self.membership();
+        !all.is_quorum(NodeBits::MAX) && self.nodes_where(runs).count_ones() >= all.needed().commit
+    }
+
+    /// What is wrong with its voters, as a sentence.
+    pub(super) fn failed_voters(&self) -> Option<String> {
         let voters = self.nodes.iter().filter(|it| it.votes);
         let down = voters.filter_map(|it| Some(format!("{} {}", it.name, it.problem.as_ref()?)));
         let absent = self.absent.iter().map(|name| format!("{name} was not found"));
         let all: Vec<String> = down.chain(absent).collect();
-        match (all.is_empty(), self.voters()) {
-            (false, voters) => Some(format!("of its {voters} voters, {}", all.join(", and "))),
-            // Consul and Nomad remove a third one that is down from their lists.
-            (true, 2) => Some("it has only 2 voters".into()),
-            (true, _) => None,
-        }
+        (!all.is_empty()).then(|| all.join(", and "))
+    }
+
+    /// Why the cluster survives fewer faults than it is meant to, if that is so or is not known.
+    pub(super) fn degradation(&self) -> Option<String> {
+        // Consul and Nomad remove a third one that is down from their lists.
+        let few = || (self.voters() == 2).then(|| "it has only 2 voters".into());
+        let unread = self.unread.iter().map(|why| format!("no node lists the members ({why})"));
+        let failed =
+            self.failed_voters().map(|it| format!("of its {} voters, {it}", self.voters()));
+        let all = failed.or_else(few).into_iter();
+        let all: Vec<_> = all.chain(reported(self.problems.iter())).chain(unread).collect();
+        (!all.is_empty()).then(|| all.join("; "))
     }
 
     /// What is worse than it was, as a sentence for each member. `optional` nodes may be down.
@@ -81,56 +113,98 @@ impl Health {
                 added.map(|name| format!("{name} is a voter that raftq is not attached to")),
             );
         }
+        all.extend(reported(self.problems.difference(&before.problems)).filter(|_| optional == 0));
         all
     }
 
-    /// The name of the first rule or step that may leave no quorum.
-    pub(super) fn first_without_quorum<'t>(&self, table: &'t Table) -> Option<&'t str> {
+    /// The first rule or step that may leave no quorum, or the first rules that may do so together.
+    pub(super) fn first_without_quorum(&self, table: &Table) -> Option<String> {
         // Their nodes depend on what happens.
         if let Some(step) = table.steps.all.iter().find(|step| step.act.is_some()) {
-            return Some(&step.name);
+            return Some(format!("`{}`", step.name));
         }
-        let membership = Membership { quorums: table.membership().quorums, ..self.membership() };
+        let mut membership =
+            Membership { quorums: table.membership().quorums, ..self.membership() };
+        if !self.problems.is_empty() || self.unread.is_some() {
+            // It is not known which member it can spare.
+            let all = membership.voters.count_ones().max(membership.needed().commit);
+            membership.quorums = Some(Quorums { elect: all, commit: all });
+        }
         let working = || self.nodes.iter().position(|it| it.votes && it.problem.is_none());
         let leader = NodeId::at(self.leader.or_else(working).unwrap_or_default());
-        let has_quorum = |cut: &[LinkId]| {
-            let mut unreached = vec![0; table.nodes.len()];
-            for (from, to) in cut.iter().map(|link| link.ends(table.nodes.len())) {
-                unreached[usize::from(from.0)] |= 1 << to.0;
-                unreached[usize::from(to.0)] |= 1 << from.0;
+        let takes_quorum = |together: &Vec<&Planned<'_>>| {
+            let mut all = Damage::default();
+            for Planned { damage, .. } in together {
+                all.links.extend(&damage.links);
+                all.nodes |= damage.nodes;
             }
-            let can_lead = |(node, unreached): (usize, NodeBits)| {
-                membership.votes(NodeId::at(node)) && membership.is_quorum(!unreached)
-            };
-            unreached.into_iter().enumerate().any(can_lead)
+            !together.is_empty() && !all.leaves_quorum(&membership, table.nodes.len())
         };
         (0..DRAWS).find_map(|draw| {
-            let draws = &mut Draws::default();
-            let mut cuts = table.rules.iter().filter(|it| it.actions.iter().any(may_cut));
-            let rule = cuts.find(|it| !has_quorum(&it.bind(leader, draw, table, draws).links));
-            let fault = table.faults.iter().find(|it| {
-                let nodes = it.bind(leader, draw, table, draws).into_iter();
-                let out = nodes.fold(0, |all: NodeBits, node| all | 1 << node.0);
-                // Without nodes, a packet chooses one.
-                let out = if out == 0 { 1 << leader.0 } else { out };
-                !matches!(it.action, ProcessAction::Start | ProcessAction::Resume)
-                    && !membership.is_quorum(!out)
-            });
-            rule.map(|it| &*it.name).or(fault.map(|it| &*it.name))
+            let all = planned(table, leader, draw);
+            let at = |t| all.iter().filter(|it| it.is_active(t)).collect();
+            let mut sets = all.iter().map(|it| vec![it]).chain(starts(&all).map(at));
+            let names = sets.find(takes_quorum)?.into_iter().map(|it| format!("`{}`", it.name));
+            Some(names.collect::<Vec<_>>().join(" together with "))
         })
     }
 }
 
-fn may_cut(action: &Action) -> bool {
-    !action.delivers() || matches!(action, Action::Delay(it) if it.longest() > DELAY_MAX)
+impl Planned<'_> {
+    fn is_active(&self, t: Nanos) -> bool {
+        self.window.covering(t).is_some_and(|it| it.start <= t)
+    }
+}
+
+/// All that may take a member from the cluster, with one draw of random nodes.
+fn planned(table: &Table, leader: NodeId, draw: u64) -> Vec<Planned<'_>> {
+    let (mut all, draws) = (Vec::new(), &mut Draws::default());
+    for rule in table.rules.iter().filter(|it| may_cut(it)) {
+        let damage = Damage { links: rule.bind(leader, draw, table, draws).links, nodes: 0 };
+        all.push(Planned { name: &rule.name, window: rule.window, damage });
+    }
+    let heals = |action| matches!(action, ProcessAction::Start | ProcessAction::Resume);
+    for fault in table.faults.iter().filter(|it| !heals(it.action)) {
+        let nodes = fault.bind(leader, draw, table, draws).into_iter();
+        let nodes = nodes.fold(0, |all: NodeBits, node| all | 1 << node.0);
+        // Without nodes, a packet chooses one.
+        let damage =
+            Damage { links: Vec::new(), nodes: if nodes == 0 { 1 << leader.0 } else { nodes } };
+        let lasts =
+            if fault.action.undone_by().is_some() { fault.window.lasts } else { Some(Nanos(1)) };
+        all.push(Planned { name: &fault.name, window: Window { lasts, ..fault.window }, damage });
+    }
+    all
+}
+
+/// The first times at which one of them starts.
+fn starts(all: &[Planned<'_>]) -> impl Iterator<Item = Nanos> + use<> {
+    let of = |&Planned { window, .. }: &Planned<'_>| {
+        std::iter::successors(window.covering(Nanos::ZERO), move |it| window.covering(it.end))
+    };
+    let all: BTreeSet<_> =
+        all.iter().flat_map(|it| of(it).take(STARTS)).map(|it| it.start).collect();
+    all.into_iter().take(STARTS_MAX)
+}
+
+/// A sentence with the first of these problems.
+fn reported<'a>(mut problems: impl Iterator<Item = &'a String>) -> Option<String> {
+    let first = problems.next()?;
+    Some(match problems.count() {
+        0 => format!("it reports that {first}"),
+        more => format!("it reports that {first}, and {more} more"),
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// `v` is a voter, `l` a learner, `d` a voter that is down, and `a` one that is no node.
+    /// `v` is a voter, `l` a learner, `d` a voter that is down, and `a` one that is no node. With
+    /// `!` the cluster reports a problem.
     fn health(members: &str) -> Health {
+        let problems = members.matches('!').map(|_| "it has an alarm".into()).collect();
+        let members = members.trim_end_matches('!');
         let node = |(kind, n): (char, usize)| NodeHealth {
             name: format!("n{n}"),
             votes: kind != 'l',
@@ -142,13 +216,27 @@ mod tests {
             is_listed: true,
             absent: members.matches('a').map(Into::into).collect(),
             leader: Some(0),
+            problems,
+            ..Health::default()
         }
     }
 
     #[test]
     fn only_working_voters_keep_a_quorum() {
         let cut = "{ between: [leader, rest], do: drop }";
+        let two = |second: &str| {
+            format!(
+                "{{ between: [n2, rest], do: drop, for: 5s, every: 20s }}, {{ node: n3, {second} }}"
+            )
+        };
         for (members, rule, loses) in [
+            ("vvvvd", &*two("do: pause, at: 4s, for: 1s"), true),
+            ("vvvvd", &two("do: pause, at: 5s, for: 15s"), false),
+            ("vvvvd", &two("do: kill, at: 5s"), true),
+            ("vvvvd", &two("do: restart, at: 5s"), false),
+            ("vvvvv!", cut, true),
+            ("vvvvd!", "{ between: [n5, rest], do: drop }", false),
+            ("vvv!", "{ do: { delay: 5ms } }", false),
             ("vvv", cut, false),
             ("vvd", cut, true),
             ("vva", cut, true),
@@ -180,7 +268,7 @@ mod tests {
         assert_eq!(["vvv", "vvvl", "v"].map(|it| health(it).degradation()), [None, None, None]);
         let why = |members| health(members).degradation().expect(members);
         assert_eq!(why("vvvda"), "of its 5 voters, n4 does not respond, and a was not found");
-        assert_eq!(why("vvl"), "it has only 2 voters");
+        assert_eq!(why("vvl!"), "it has only 2 voters; it reports that it has an alarm");
     }
 
     #[test]
@@ -193,6 +281,8 @@ mod tests {
             ("vvd", "vvd", 0, ""),
             ("vvv", "vvva", 0, "a is a voter that raftq is not attached to"),
             ("vdl", "vvv", 0, ""),
+            ("vvv", "vvv!", 0, "it reports that it has an alarm"),
+            ("vvv!", "vvv!", 0, ""),
         ] {
             assert_eq!(health(now).losses_since(&health(before), optional).concat(), lost);
         }

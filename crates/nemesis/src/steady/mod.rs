@@ -2,16 +2,27 @@
 //! before further faults and at the end.
 //!
 //! ```text
-//! health  the members at one moment, and which faults they can afford
-//! voters  the cluster's own list of members
+//! health   the members at one moment, and which faults they can afford
+//! voters   the cluster's own list of members
+//! lag      the members that are behind
+//! groups   which of many Raft groups have a leader
+//! commits  whether the cluster commits
+//! polling  one request at each node, again and again
 //! ```
 
+mod commits;
+mod groups;
 mod health;
+mod lag;
+mod polling;
 mod voters;
 
 use crate::discovered::Found;
 use crate::permission::FaultFlags;
-use health::{Health, NodeHealth};
+use groups::Groups;
+use health::{BEHIND, Health, NodeHealth};
+use lag::Lag;
+use polling::Polling;
 use raftq_common::Error;
 use raftq_common::clock::{Deadline, now, pause, since};
 use raftq_common::text::shown;
@@ -19,11 +30,16 @@ use raftq_core::membership::NodeBits;
 use raftq_core::rules::Table;
 use raftq_core::rules::table::Node;
 use raftq_discover::listening;
-use raftq_harness::adapter::LeaderSource;
+use raftq_harness::adapter::{HealthReport, Inspector, LeaderSource};
 use raftq_results::gap::{Gap, Missing};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 use voters::{VoterWatch, Voters};
+
+pub use commits::ReportedCommits;
+
+/// The pause between two requests for what the cluster finds wrong.
+const HEALTH_EVERY: Duration = Duration::from_secs(1);
 
 /// How long a closed port or a missing node has to last before the first fault to count.
 const LASTING: Duration = Duration::from_secs(3);
@@ -43,9 +59,21 @@ const UNHEARD: &str = "does not reach the leader, or has another data directory"
 const STEP: Duration = Duration::from_millis(20);
 
 /// What raftq says if rules need the steady state, and the nodes cannot be asked.
-pub const UNKNOWN: &str = "raftq cannot ask the nodes for their status, so it does not know \
+const UNKNOWN: &str = "raftq cannot ask the nodes for their status, so it does not know \
                            whether all members are up, before the faults and after them; --adapter \
                            NAME --attach URL says how to ask them";
+
+/// The same if an adapter has tried.
+#[must_use]
+pub fn unanswered(found: &Found) -> String {
+    let why = found.view(0).why;
+    let why = if why.is_empty() { "the adapter reads no role" } else { &why };
+    format!(
+        "raftq cannot ask the nodes for their status ({}), so it does not know whether all members \
+         are up, before the faults and after them",
+        shown(why)
+    )
+}
 
 /// The state of a running cluster before the first fault.
 #[derive(Debug)]
@@ -53,8 +81,13 @@ pub struct SteadyState {
     found: Arc<Found>,
     /// `None` if the list of members cannot be read. Then each node counts as a voter.
     watch: Option<VoterWatch>,
-    /// Why that list cannot be read, although the adapter has one.
-    list_error: Option<String>,
+    /// What the user has to know about requests that were given up.
+    unread: Vec<String>,
+    /// What each node finds wrong with the cluster, if that can be read.
+    problems: Option<Polling<HealthReport>>,
+    quorum: OnceLock<Polling<()>>,
+    lag: Mutex<Lag>,
+    groups: Mutex<Groups>,
     /// The nodes that cannot be asked, and whose peer port was closed when raftq last looked.
     closed: Mutex<NodeBits>,
     recorded: Health,
@@ -68,11 +101,16 @@ impl SteadyState {
             return Ok(None);
         }
         let watch = adapter.lists_members().then(|| VoterWatch::start(found)).transpose()?;
+        let problems = || Polling::start(found, HEALTH_EVERY, Inspector::health);
+        let problems = adapter.asks_for_health().then(problems).transpose()?;
         let (found, began) = (Arc::clone(found), now());
-        let (closed, recorded) = Default::default();
-        let mut state = Self { found, watch, list_error: None, closed, recorded };
+        let (unread, quorum, lag, groups, closed, recorded) = Default::default();
+        let mut state =
+            Self { found, watch, unread, problems, quorum, lag, groups, closed, recorded };
         loop {
+            state.found.check_one_cluster()?;
             state.look_at_ports();
+            let responses = state.problems.as_ref().map(Polling::responses).unwrap_or_default();
             let mut health = state.health(Duration::ZERO);
             let is_gone = |node| state.found.view(node).is_unreachable;
             // On a busy host, single requests time out.
@@ -84,12 +122,15 @@ impl SteadyState {
             health.leader = health.leader.or(state.recorded.leader);
             let is_whole = health.nodes_where(|it| it.problem.is_some()) == 0
                 && health.absent.is_empty()
+                && health.problems.is_empty()
+                && responses.iter().all(|it| it.last.is_some())
                 && (state.watch.is_none() || health.is_listed);
             let may_be_slow = |(node, it): (usize, &NodeHealth)| {
                 it.votes && it.problem.is_some() && !is_gone(node)
             };
-            let is_clear =
-                health.leader.is_some() && !health.nodes.iter().enumerate().any(may_be_slow);
+            let is_clear = health.leader.is_some()
+                && health.problems.is_empty()
+                && !health.nodes.iter().enumerate().any(may_be_slow);
             let limit = if is_clear { LASTING } else { ELECTION };
             state.recorded = health;
             if is_whole || since(began) > limit {
@@ -97,13 +138,35 @@ impl SteadyState {
             }
             pause(STEP);
         }
-        // A request that is denied would fill the cluster's audit log.
-        let unread = state.watch.take_if(|_| !state.recorded.is_listed);
-        state.list_error = unread.map(|it| it.latest().error.unwrap_or("no response".into()));
-        if !state.recorded.is_listed {
-            state.recorded.absent = listening::idle_siblings(state.found.nodes().unwrap_or(&[]));
-        }
+        state.give_up_unread();
         Ok(Some(Arc::new(state)))
+    }
+
+    /// Ends the requests that have never succeeded.
+    fn give_up_unread(&mut self) {
+        let no_response = || "no response".to_owned();
+        if let Some(list) = self.watch.take_if(|_| !self.recorded.is_listed).map(|it| it.latest()) {
+            let why = list.error.unwrap_or_else(no_response);
+            self.unread.push(format!(
+                "raftq cannot read the list of members, and takes the nodes for the voters: {why}"
+            ));
+            // A cluster is not degraded because the user has given no credentials.
+            self.recorded.unread = (!list.is_denied).then_some(why);
+        }
+        if !self.recorded.is_listed {
+            self.recorded.absent = listening::idle_siblings(self.found.nodes().unwrap_or(&[]));
+        }
+        let has_failed =
+            |it: &mut Polling<_>| it.responses().iter().all(|it| it.succeeded.is_none());
+        if let Some(polling) = self.problems.take_if(has_failed) {
+            let why = polling.responses().into_iter().find_map(|it| it.last?.err());
+            let why = why.unwrap_or_else(no_response);
+            self.unread.push(format!("raftq cannot ask the cluster about its health: {why}"));
+        }
+    }
+
+    fn lag(&self) -> MutexGuard<'_, Lag> {
+        self.lag.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn closed(&self) -> MutexGuard<'_, NodeBits> {
@@ -124,6 +187,9 @@ impl SteadyState {
     /// The cluster now. Responses to requests from before `since` do not count.
     fn health(&self, since: Duration) -> Health {
         let (leader, list) = (self.found.leader(), self.voters());
+        let names = self.found.node_names();
+        let indexes: Vec<_> = (0..names.len()).map(|i| self.found.view(i).status?.index).collect();
+        let behind = self.lag().see(now(), &indexes);
         let node = |(i, name): (usize, String)| {
             let view = self.found.view(i);
             let problem = match view.status.filter(|_| view.at >= since) {
@@ -138,12 +204,19 @@ impl SteadyState {
             };
             let is_unheard = list.as_ref().is_some_and(|it| it.unhealthy >> i & 1 == 1);
             let problem = problem.or_else(|| is_unheard.then(|| UNHEARD.into()));
+            let problem = problem.or_else(|| (behind >> i & 1 == 1).then(|| BEHIND.into()));
             let votes = list.as_ref().is_none_or(|it| it.nodes >> i & 1 == 1);
             NodeHealth { name, votes, problem }
         };
-        let nodes = self.found.node_names().into_iter().enumerate().map(node).collect();
+        let nodes = names.into_iter().enumerate().map(node).collect();
+        let responses = self.problems.iter().flat_map(Polling::responses);
         Health {
             nodes,
+            problems: responses
+                .filter_map(|it| it.last?.ok())
+                .flat_map(|it| it.problems.clone())
+                .collect(),
+            unread: None,
             is_listed: list.is_some(),
             absent: list.map_or_else(|| self.recorded.absent.clone(), |it| it.absent),
             leader,
@@ -168,19 +241,36 @@ impl SteadyState {
 
     /// What the user has to know before the first fault.
     pub fn warnings(&self) -> impl Iterator<Item = String> {
-        let degraded = warning(&self.recorded);
-        let unlisted = self.list_error.as_ref().map(|why| {
-            format!(
-                "raftq cannot read the list of members, and takes the nodes for the voters: {why}"
-            )
-        });
-        degraded.into_iter().chain(unlisted).map(|it| shown(&it).into_owned())
+        // The list that was not read has a warning of its own.
+        let degraded = warning(&Health { unread: None, ..self.recorded.clone() });
+        degraded.into_iter().chain(self.unread.iter().map(|it| shown(it).into_owned()))
+    }
+
+    /// A line for each member: its role, and what is wrong with it.
+    pub fn members(&self) -> impl Iterator<Item = String> {
+        let line = |(i, it): (usize, &NodeHealth)| {
+            let role = match (it.votes, self.recorded.leader == Some(i)) {
+                (_, true) => "leader",
+                (true, _) => "voter",
+                (false, _) => "learner",
+            };
+            let fine = if self.found.is_asked(i) { "healthy" } else { "cannot be asked" };
+            format!("{}: {role}, {}", it.name, it.problem.as_deref().unwrap_or(fine))
+        };
+        let absent = self.recorded.absent.iter().map(|name| format!("{name}: voter, not found"));
+        let all = self.recorded.nodes.iter().enumerate().map(line).chain(absent);
+        all.map(|it| shown(&it).into_owned())
     }
 
     /// Refuses rules that require the steady state, and may take the majority from a degraded
     /// cluster.
     pub fn admit(&self, table: &Table, allows: FaultFlags) -> Result<(), Error> {
         admit(&self.recorded, table, allows)
+    }
+
+    /// The first rules of a table that may leave this cluster no quorum.
+    pub(crate) fn first_without_quorum(&self, table: &Table) -> Option<String> {
+        self.recorded.first_without_quorum(table)
     }
 
     /// Refuses to do `what` to a degraded cluster.
@@ -279,7 +369,11 @@ impl Unasked {
     }
 
     /// As [`SteadyState::admit`]. Returns the warnings for the user.
-    pub fn admit(table: &Table, allows: FaultFlags) -> Result<Vec<String>, Error> {
+    pub fn admit(
+        table: &Table,
+        found: Option<&Found>,
+        allows: FaultFlags,
+    ) -> Result<Vec<String>, Error> {
         let has_containers = table.nodes.iter().any(|it| it.container().is_some());
         if !table.requires_steady_state && !has_containers {
             return Ok(Vec::new());
@@ -290,7 +384,7 @@ impl Unasked {
         let degraded = warning(&health).filter(|_| !health.absent.is_empty());
         Ok(degraded
             .into_iter()
-            .chain(table.requires_steady_state.then(|| UNKNOWN.into()))
+            .chain(table.requires_steady_state.then(|| found.map_or(UNKNOWN.into(), unanswered)))
             .collect())
     }
 
@@ -308,7 +402,7 @@ fn warning(health: &Health) -> Option<String> {
 fn admit(health: &Health, table: &Table, allows: FaultFlags) -> Result<(), Error> {
     let why = health.degradation().filter(|_| table.requires_steady_state);
     let rule = why.as_ref().and_then(|_| health.first_without_quorum(table));
-    rule.map_or(Ok(()), |rule| refuse(&format!("`{rule}`"), why, allows))
+    rule.map_or(Ok(()), |rule| refuse(&rule, why, allows))
 }
 
 fn refuse(what: &str, degradation: Option<String>, allows: FaultFlags) -> Result<(), Error> {

@@ -32,6 +32,8 @@ pub(super) struct Voters {
 pub(super) struct Latest {
     pub(super) voters: Option<Voters>,
     pub(super) error: Option<String>,
+    /// Whether raftq may not read it.
+    pub(super) is_denied: bool,
 }
 
 /// The thread that reads the list. It ends soon after this is dropped.
@@ -49,7 +51,8 @@ impl VoterWatch {
         let (found, mut known) = (Arc::downgrade(found), BTreeMap::new());
         let mut read = move |turn: usize| {
             let (at, leader) = (now(), found.upgrade()?.leader());
-            let listed = choose(&mut inspectors, leader, turn)?.members(CALL);
+            let inspector = choose(&mut inspectors, leader, turn)?;
+            let listed = inspector.members(CALL).map_err(|why| (why, inspector.was_denied()));
             let found = found.upgrade()?;
             Some(listed.map(|listed| voters(&found, &listed, &mut known, at)))
         };
@@ -57,7 +60,9 @@ impl VoterWatch {
             leave_signals_to_others();
             for result in (0..usize::MAX).map_while(&mut read) {
                 let mut latest = shared.lock().unwrap_or_else(PoisonError::into_inner);
-                latest.error = result.map(|voters| latest.voters = Some(voters)).err();
+                let failure = result.map(|voters| latest.voters = Some(voters)).err();
+                latest.is_denied |= failure.as_ref().is_some_and(|it| it.1);
+                latest.error = failure.map(|it| it.0);
                 drop(latest);
                 if dropped.recv_timeout(EVERY) != Err(RecvTimeoutError::Timeout) {
                     return;

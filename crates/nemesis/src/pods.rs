@@ -1,0 +1,134 @@
+//! What the kubelet may do to a node during a fault: a liveness probe that fails restarts its
+//! container, after the container's `preStop` hook.
+
+use super::foreign::seems_to_leave;
+use super::permission::FaultFlags;
+use raftq_common::Error;
+use raftq_common::text::shown;
+use raftq_controller::job::may_end_node;
+use raftq_controller::quorum::may_cut;
+use raftq_core::rules::Table;
+use raftq_core::rules::table::Node;
+use raftq_discover::{kubernetes, pinned};
+use serde_json::Value;
+
+/// The pods of a cluster before the first fault.
+#[derive(Debug, Default)]
+pub struct Pods(Vec<Pod>);
+
+#[derive(Debug, PartialEq, Eq)]
+struct Pod {
+    /// `NAMESPACE/NAME`.
+    name: String,
+    restarts: u64,
+    /// Whether it has a liveness probe that may depend on its peers.
+    is_probed: bool,
+    /// Whether a container with such a probe seems to leave its cluster when it is stopped.
+    leaves: bool,
+}
+
+impl Pods {
+    /// Reads those of the nodes that raftq has found through the API of Kubernetes.
+    #[must_use]
+    pub fn look(nodes: &[Node]) -> Self {
+        let has_api = pinned::has_context() || kubernetes::is_inside();
+        Self(
+            nodes
+                .iter()
+                .filter_map(Node::container)
+                .filter(|_| has_api)
+                .filter_map(Pod::read)
+                .collect(),
+        )
+    }
+
+    /// Refuses a table whose faults may make the kubelet take a member out of the cluster.
+    pub fn admit(&self, table: &Table, allows: FaultFlags) -> Result<(), Error> {
+        let is_felt = table.rules.iter().any(may_cut) || !table.faults.is_empty();
+        let pod = self.0.iter().find(|it| it.leaves && is_felt && !allows.is_disposable());
+        pod.map_or(Ok(()), |pod| {
+            let why = format!(
+                "a fault may fail the liveness probe of {}, whose preStop hook seems to take the \
+                 node out of its cluster",
+                shown(&pod.name)
+            );
+            let hint =
+                "remove the hook or the probe, or pass --disposable if the cluster may be lost";
+            Err(Error::input_with_hint(why, hint))
+        })
+    }
+
+    /// What a fault may cause, as a sentence.
+    #[must_use]
+    pub fn lasting_effects(&self) -> Option<String> {
+        let names: Vec<_> =
+            self.0.iter().filter(|it| it.is_probed).map(|it| shown(&it.name)).collect();
+        let names = Some(names.join(", ")).filter(|it| !it.is_empty())?;
+        Some(format!("the kubelet restarts a container whose liveness probe fails, as in {names}"))
+    }
+
+    /// A warning for each pod that the kubelet has restarted since. Not if the rules end nodes.
+    #[must_use]
+    pub fn restarts(&self, ends_nodes: bool) -> Vec<String> {
+        let restarted = |before: &Pod| {
+            let count = Pod::read(&before.name)?.restarts.checked_sub(before.restarts)?;
+            let times = if count == 1 { "once".into() } else { format!("{count} times") };
+            let why =
+                if before.is_probed { ", perhaps because its liveness probe failed" } else { "" };
+            (count > 0).then(|| format!("{} was restarted {times}{why}", shown(&before.name)))
+        };
+        self.0.iter().filter(|_| !ends_nodes).filter_map(restarted).collect()
+    }
+}
+
+/// Whether restarts are what a table asks for.
+#[must_use]
+pub fn ends_nodes(table: &Table) -> bool {
+    table.faults.iter().any(may_end_node)
+}
+
+impl Pod {
+    fn read(name: &str) -> Option<Self> {
+        let (namespace, own) = name.split_once('/')?;
+        let pod = kubernetes::request("get", &format!("/api/v1/namespaces/{namespace}/pods/{own}"));
+        Some(Self::of(name, &pod.ok()?))
+    }
+
+    fn of(name: &str, pod: &Value) -> Self {
+        let items = |list: &Value| list.as_array().cloned().unwrap_or_default();
+        let mut probed = items(&pod["spec"]["containers"]);
+        // A port stays open without peers.
+        probed.retain(|it| {
+            it["livenessProbe"].is_object() && it["livenessProbe"]["tcpSocket"].is_null()
+        });
+        let statuses = items(&pod["status"]["containerStatuses"]);
+        Self {
+            name: name.to_owned(),
+            restarts: statuses.iter().filter_map(|it| it["restartCount"].as_u64()).sum(),
+            is_probed: !probed.is_empty(),
+            leaves: probed.iter().any(|it| seems_to_leave(&it["lifecycle"]["preStop"].to_string())),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn a_hook_is_dangerous_only_if_a_probe_can_trigger_it() {
+        let (http, tcp) = (json!({ "httpGet": { "path": "/health" } }), json!({ "tcpSocket": {} }));
+        for (probe, hook, leaves) in [
+            (&http, "etcdctl member remove $ID", true),
+            (&http, "sleep 5", false),
+            (&tcp, "consul leave", false),
+            (&Value::Null, "consul leave", false),
+        ] {
+            let lifecycle = json!({ "preStop": { "exec": { "command": ["sh", "-c", hook] } } });
+            let containers = json!([{ "livenessProbe": probe, "lifecycle": lifecycle }]);
+            let pod = Pod::of("a/b", &json!({ "spec": { "containers": containers } }));
+            assert_eq!(pod.leaves, leaves, "{probe} {hook}");
+        }
+    }
+}
