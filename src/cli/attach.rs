@@ -3,6 +3,8 @@
 mod background;
 mod cut;
 mod discovery;
+mod dry_run;
+mod other_hosts;
 mod steady;
 mod tls;
 
@@ -19,7 +21,7 @@ use discovery::Discovered;
 use raftq_attach::{Options, QueueKind};
 use raftq_common::Error;
 use raftq_common::time::Nanos;
-use raftq_control::failover::{Cut, FailoverWatch, UNASKED_WAIT_MAX};
+use raftq_control::failover::{Cut, FailoverWatch};
 use raftq_control::session::Session;
 use raftq_control::{Run, status};
 use raftq_controller::Reach;
@@ -104,6 +106,7 @@ impl Target {
 /// Arguments of attaching.
 #[derive(Clone, Debug, Default, clap::Args)]
 #[command(group = clap::ArgGroup::new("captured").args(["pcap", "out"]).multiple(true))]
+#[expect(clippy::struct_excessive_bools, reason = "they are flags")]
 pub(super) struct AttachArgs {
     /// The rule file
     #[arg(long, value_name = "FILE", required = true)]
@@ -145,6 +148,9 @@ pub(super) struct AttachArgs {
     /// Write a directory with a report, events, Raft messages and packets
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
+    /// Show the cluster and what would be done to it, and change nothing
+    #[arg(long, conflicts_with = "json")]
+    dry_run: bool,
     /// Print only warnings and the result
     #[arg(long, short)]
     quiet: bool,
@@ -234,16 +240,10 @@ impl AttachArgs {
     }
 
     /// Starts the user's probe, if there is one.
-    fn watch_failovers(&self, table: &Table, is_asked: bool) -> Result<FailoverWatch, Error> {
+    fn watch_failovers(&self, table: &Table) -> Result<FailoverWatch, Error> {
         let allowed = self.target.allows.permission().is_some();
         let probe = self.probe.over(table.probe.as_ref(), allowed)?;
-        let cut = match self.cut {
-            Some(Cut::Between(least, _)) if !is_asked && table.protocol.is_none() => {
-                Some(Cut::Between(least, UNASKED_WAIT_MAX))
-            }
-            cut => cut,
-        };
-        FailoverWatch::start(probe.as_ref(), None, cut)
+        FailoverWatch::start(probe.as_ref(), None, self.cut)
     }
 
     /// Why all packets have to be queued, if they have to.
@@ -260,6 +260,9 @@ impl AttachArgs {
 /// Attaches, and prints the result.
 pub(super) fn run(args: &AttachArgs) -> ExitCode {
     status::set_verbose(args.target.verbose);
+    if args.dry_run {
+        return dry_run::run(args).unwrap_or_else(|code| code);
+    }
     for path in [&args.trace, &args.pcap, &args.wire].into_iter().flatten() {
         ownership::expect_file(path);
     }
@@ -333,8 +336,11 @@ fn perform(
     let (mut table, inputs) = first_table(args, &asked)?;
     let baseline =
         Baseline::record(args, found.as_ref(), &mut table).map_err(|e| super::failed(&e))?;
-    let failovers =
-        args.watch_failovers(&table, baseline.state.is_some()).map_err(|e| super::failed(&e))?;
+    let baseline =
+        baseline.admit(args, &mut table, found.as_deref()).map_err(|e| super::failed(&e))?;
+    let own = baseline.own;
+    let fit = |compiled| other_hosts::fit_loaded(compiled, own, found.as_deref());
+    let failovers = args.watch_failovers(&table).map_err(|e| super::failed(&e))?;
     let fleet = connect(args, &table)?;
     let reading = tls::Reading::new(&args.target.tls, &table, fleet.is_some())
         .map_err(|e| super::failed(&e))?;
@@ -345,6 +351,7 @@ fn perform(
     let host = Host::running(Arc::clone(&foreign), found.clone(), allows, &table.faults)
         .able_to_start(&table.nodes)
         .with_steady_state(baseline.state.clone());
+    let host = if args.local_clients { host.unguarded() } else { host };
     let reach = allows.permission().map_or(Reach::Nothing, |_| foreign_reach(&table.nodes));
     let host = Some(Hosted { host: Arc::new(host), reach });
     let attach = |table: Arc<Table>, options: &Options<'_>| match &fleet {
@@ -353,7 +360,8 @@ fn perform(
             let known = (&*foreign, found.as_deref());
             check_reversible(&it.table, it.table.members(), known, allows).map(|()| it)
         }),
-        None => raftq_attach::attach(table, options)
+        None => raftq_attach::attach(Arc::clone(&table), options)
+            .map_err(|error| other_hosts::advise(error, &table, found.as_deref()))
             .and_then(|mut it| reading.begin(&mut it).map(|()| it)),
     };
     let attach = |table, options: &Options<'_>| {
@@ -382,14 +390,16 @@ fn perform(
             wire: wire.or(args.wire.as_deref().map(|it| monitor::Copy::File(it, None))),
             inline: args.inline(),
             local: None,
+            alone: own,
+            closed: &[],
             observes: false,
             secrets: reading.secrets.clone().map(|it| it as _),
         },
         lasts: args.target.lasts,
         quiet: args.quiet,
-        reload: Box::new(|earlier_groups| args.compile(Inputs { earlier_groups, ..read()? })),
+        reload: Box::new(|earlier_groups| fit(args.compile(Inputs { earlier_groups, ..read()? })?)),
         load: Box::new(|rules, earlier_groups| {
-            args.compile(Inputs { rules, earlier_groups, ..inputs.clone() })
+            fit(args.compile(Inputs { rules, earlier_groups, ..inputs.clone() })?)
         }),
         listen: args.listen.listen(),
         host,
@@ -402,12 +412,11 @@ fn perform(
         controller: None,
     };
     let names: Vec<String> = table.nodes.iter().map(|node| node.name.clone()).collect();
-    let mut result = go(table, run).map(|it| Outcome { failovers: failovers.finish(None), ..it });
-    if let (Some(fleet), Ok(outcome)) = (&fleet, &mut result) {
-        fleet.collect(outcome);
+    let mut result = go(table, run);
+    if let Ok(outcome) = &mut result {
+        baseline.finish(outcome, failovers, fleet.as_ref());
     }
     if let (Some(found), Ok(outcome)) = (&found, &mut result) {
-        baseline.await_return(outcome);
         outcome.gaps.extend(adapter_paths::gaps(&found.not_found(), (0.0, outcome.seconds)));
     }
     if let (Some(found), Ok(outcome), true) = (&found, &mut result, is_described) {

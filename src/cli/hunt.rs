@@ -147,7 +147,9 @@ pub(super) fn hunt(args: HuntArgs) -> ExitCode {
         keeps_timeouts: args.default_timeouts,
         choice: MoveSelection { only: args.moves, is_random: args.random },
     };
-    let result = hunt.run(&mut Status::new(args.effort.quiet));
+    let mut status = Status::new(args.effort.quiet);
+    let result =
+        if args.running.dry_run { hunt.dry_run(&mut status) } else { hunt.run(&mut status) };
     let refused = hunt.running.as_ref().filter(|_| result.is_err());
     let code = end(result);
     super::no_adapter::advise(refused.and_then(|(wanted, _)| wanted.target.deployment.as_ref()));

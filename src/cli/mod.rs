@@ -209,6 +209,7 @@ fn dispatch() -> ExitCode {
 fn experiment(options: &run::RunOptions, job: run::Job) -> ExitCode {
     status::set_verbose(options.verbose);
     match options.repeat {
+        _ if options.running.dry_run => run::dry_run(&job),
         Some(times) => repeat::run(job, times, options.json),
         None => run::run(&job, options.json),
     }

@@ -179,7 +179,7 @@ fn for_this_host(seen: Option<Seen>) -> String {
         (seen.to_string(), seen.adapter, Target { nodes: seen.nodes(), ..Target::default() })
     });
     let own = || {
-        let urls = vec![format!("http://{}", survey::etcd()?)];
+        let urls = vec![survey::etcd()?];
         Some((format!("the etcd at {}", urls[0]), "etcd", Target { urls, ..Target::default() }))
     };
     let Some((what, adapter, target)) = seen.or_else(own) else {
@@ -267,7 +267,7 @@ fn first_node(cluster: &str) -> Option<String> {
 /// The scenario for a cluster that runs on this host, or else for `embedded`.
 fn scenario_for_this_host(seen: Option<&Seen>) -> String {
     let seen = seen.map(|seen| (seen.adapter, seen.options(), seen.located()));
-    let own = || Some(("etcd", format!("--attach http://{}", survey::etcd()?), Vec::new()));
+    let own = || Some(("etcd", format!("--attach {}", survey::etcd()?), Vec::new()));
     let Some((adapter, options, nodes)) = seen.or_else(own) else {
         if survey::is_in_project() {
             status::put(

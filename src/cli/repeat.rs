@@ -9,6 +9,7 @@ use raftq_experiment::Experiment;
 use raftq_experiment::repeat::{self, Attempt, Plan, Repeat, Runner};
 use raftq_kernel::terminal::color;
 use raftq_results::directory::{Reserved, RunDirectory, is_free};
+use raftq_results::gap::Missing;
 use raftq_results::outcome::{BAD_INPUT, ENVIRONMENT};
 use std::io;
 use std::path::Path;
@@ -30,7 +31,7 @@ pub(super) fn run(job: Job, times: u32, json: bool) -> ExitCode {
     if let Some(running) = first.running.as_ref().filter(|_| !job.quiet) {
         status::put(&format!("raftq: {}\n", running.announcement()));
     }
-    let mut runner = ClusterRunner { first, quiet: job.quiet, job };
+    let mut runner = ClusterRunner { first, quiet: job.quiet, job, stopped: None };
     let repeat = match repeat::repeat(&plan, &mut runner) {
         Ok(repeat) => repeat,
         Err(why) => {
@@ -87,6 +88,8 @@ struct ClusterRunner {
     /// The first run. All runs use its files, as they were read at the start.
     first: Experiment,
     quiet: bool,
+    /// Why the stop condition has ended a run.
+    stopped: Option<String>,
 }
 
 impl Runner for ClusterRunner {
@@ -98,6 +101,8 @@ impl Runner for ClusterRunner {
         let (result, network_ended) = match made {
             Ok((summary, directory)) => {
                 report::around(&directory, "");
+                let gap = summary.gaps.iter().find(|gap| gap.missing == Missing::Commits);
+                self.stopped = gap.map(|gap| gap.cause.clone());
                 let ended = summary.network.interrupted;
                 (Ok(Box::new(summary)), ended)
             }
@@ -108,7 +113,7 @@ impl Runner for ClusterRunner {
     }
 
     fn refusal(&self) -> Option<String> {
-        self.job.running.as_ref()?.budget.ends_series()
+        self.stopped.clone().or_else(|| self.job.running.as_ref()?.budget.ends_series())
     }
 
     fn ended(&mut self, so_far: &Repeat) {

@@ -122,7 +122,7 @@ pub(super) struct RunOptions {
     #[command(flatten)]
     fleet: FleetRunArgs,
     #[command(flatten)]
-    running: RunningArgs,
+    pub(super) running: RunningArgs,
 }
 
 /// The scenario of `raftq demo`.
@@ -241,6 +241,18 @@ pub(super) fn run(job: &Job, json: bool) -> ExitCode {
         }
         Err(error) => ExitCode::from(error.code),
     }
+}
+
+/// Prints what it would do to a running cluster.
+pub(super) fn dry_run(job: &Job) -> ExitCode {
+    // With a directory of its own, none is created.
+    let out = job.out.clone().unwrap_or_else(|| Path::new(RUNS).join("dry-run"));
+    let previewed =
+        prepare(&Job { out: Some(out), ..job.clone() }).and_then(|(experiment, warnings, _)| {
+            status::put_painted(&warnings);
+            experiment.dry_run().map_err(|error| ended(&error.to_string(), error.code))
+        });
+    previewed.map_or_else(|error| error.code.into(), |()| ExitCode::SUCCESS)
 }
 
 /// Runs it. Returns the result and the directory. Errors are printed.

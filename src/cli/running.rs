@@ -65,6 +65,7 @@ impl DeploymentArgs {
 #[command(mut_arg("allow_process_faults", |it| it.requires("running").help_heading(HEADING)))]
 #[command(mut_arg("disposable", |it| it.requires("running").help_heading(HEADING)))]
 #[command(mut_arg("allow_degraded", |it| it.requires("running").help_heading(HEADING)))]
+#[command(mut_arg("failover_within", |it| it.requires("running").help_heading(HEADING)))]
 pub(super) struct RunningArgs {
     #[command(flatten)]
     deployment: DeploymentArgs,
@@ -75,6 +76,9 @@ pub(super) struct RunningArgs {
     #[arg(long, value_name = "SIZE", requires = "running", help_heading = HEADING,
         value_parser = raftq_core::rules::size)]
     write_max: Option<u64>,
+    /// Show the cluster and what would be done to it, and change nothing
+    #[arg(long, requires = "running", help_heading = HEADING)]
+    pub(super) dry_run: bool,
     #[command(flatten)]
     allows: FaultFlags,
 }
@@ -85,7 +89,7 @@ impl RunningArgs {
         let target = self.deployment.target(&self.attach, is_remote);
         let is_meant = target.is_named() || !target.urls.is_empty();
         let usual = if is_series { SERIES_MAX } else { RUN_MAX };
-        let budget = Arc::new(WriteBudget::new(self.write_max.unwrap_or(usual)));
+        let budget = Arc::new(WriteBudget::new(self.write_max, usual));
         is_meant.then_some(Wanted { target, budget, allows: self.allows })
     }
 

@@ -26,9 +26,12 @@ pub(super) fn text() -> String {
         text += "\nOnly root sees containers and pods: `sudo raftq` looks for a cluster in them.\n";
     }
     if let Some(at) = survey::etcd().filter(|_| all.is_empty()) {
-        let _ =
-            writeln!(text, "\nA program listens at {at}, the port of etcd. To watch it live:\n");
-        let _ = writeln!(text, "  sudo raftq watch --adapter etcd --attach http://{at}");
+        let address = at.rsplit('/').next().unwrap_or_default();
+        let _ = writeln!(
+            text,
+            "\nA program listens at {address}, the port of etcd. To watch it live:\n"
+        );
+        let _ = writeln!(text, "  sudo raftq watch --adapter etcd --attach {at}");
     }
     text + "\nAll commands: raftq --help\n"
 }

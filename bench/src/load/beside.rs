@@ -54,6 +54,8 @@ pub(crate) fn beside(options: &Options) -> Result<(), Fault> {
             wire: None,
             inline: Some("the benchmark measures queued packets"),
             local: None,
+            alone: None,
+            closed: &[],
             observes: false,
             secrets: None,
         },

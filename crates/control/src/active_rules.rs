@@ -24,6 +24,8 @@ pub(super) struct ActiveRules<'a> {
     pub(super) replies: Vec<(u64, Result<Confirmation, Refusal>)>,
     /// Why an order did not reach the verdict loop. The run cannot go on then.
     pub(super) failure: Option<Error>,
+    /// Whether the stop condition still needs to see the undisturbed cluster.
+    pub(super) is_unwatched: bool,
     /// The table for which the queues were set up.
     first: Arc<Table>,
     /// The tables that are not in force yet.
@@ -34,9 +36,19 @@ pub(super) struct ActiveRules<'a> {
 
 impl<'a> ActiveRules<'a> {
     pub(super) fn new(cx: &Context<'_>, controller: Controller, nemesis: Nemesis<'a>) -> Self {
-        let (selecting, replies, failure, ordered, active) = Default::default();
+        let (selecting, replies, failure, is_unwatched, ordered, active) = Default::default();
         let first = Arc::clone(&cx.attached.table);
-        Self { controller, nemesis, selecting, replies, failure, first, ordered, active }
+        Self {
+            controller,
+            nemesis,
+            selecting,
+            replies,
+            failure,
+            is_unwatched,
+            first,
+            ordered,
+            active,
+        }
     }
 
     /// Passes an input to the controller, and carries out what follows.
@@ -92,6 +104,7 @@ impl<'a> ActiveRules<'a> {
         let observed = Observed {
             leader: self.nemesis.leader(),
             is_unsteady: self.nemesis.is_unsteady(),
+            is_unwatched: self.is_unwatched,
             held: counters.totals.held.get(),
             has_no_messages: cx.has_no_messages(),
             committed_since: self.controller.awaits_commit().filter(has_committed),

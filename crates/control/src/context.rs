@@ -139,8 +139,9 @@ impl<'a> Context<'a> {
     /// Records gaps, each with a warning that appears only in the result.
     pub(super) fn add_gaps(&mut self, gaps: impl IntoIterator<Item = Gap>) {
         for gap in gaps {
-            // The end of the steps was printed as an event.
-            self.unprinted.extend((gap.missing != Missing::Steps).then(|| gap.cause.clone()));
+            // These were printed as events.
+            let is_new = !matches!(gap.missing, Missing::Steps | Missing::Commits);
+            self.unprinted.extend(is_new.then(|| gap.cause.clone()));
             self.gaps.push(gap);
         }
     }

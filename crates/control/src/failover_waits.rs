@@ -29,26 +29,33 @@ enum Awaited {
 }
 
 impl CutExtension {
-    /// Extends the cut while something is awaited, and takes that back afterwards.
-    pub(super) fn follow(&mut self, cx: &mut Context<'_>, rules: &mut ActiveRules<'_>) {
+    /// Extends the cut while something is awaited, and takes that back afterwards. That needs a
+    /// stop condition which `can_tell` whether the cluster commits.
+    pub(super) fn follow(
+        &mut self,
+        cx: &mut Context<'_>,
+        rules: &mut ActiveRules<'_>,
+        can_tell: bool,
+    ) {
         let Some(watch) = cx.run.failovers else { return };
-        let Some(Cut::Between(least, most)) = watch.cut else { return };
+        let Some(Cut::AtLeast(least)) = watch.cut else { return };
         let Some((rule, start)) = watch.first_fault() else { return };
         // The clock is read last, so that the cut ends after the answer that ends it.
         let (limit, probed, t) = (watch.max_downtime(), watch.application(), cx.t());
-        let latest = start + most + limit.unwrap_or_default();
+        let latest = start + WAIT_MAX + limit.unwrap_or_default();
         if t >= latest {
             return;
         }
         let needs_leader = watch.unreplaced_leader().is_some();
         let awaited = self.awaited(t.saturating_sub(start), least, needs_leader, probed);
+        let awaited = awaited.filter(|_| can_tell);
         if let Some(new) = awaited.filter(|it| !self.announced.contains(it)) {
             self.announced.push(new);
-            let (most, what) = match new {
-                Awaited::Leader => (most, "a new leader"),
-                Awaited::Application => (limit.unwrap_or(most), "the application to answer"),
+            let what = match new {
+                Awaited::Leader => "a new leader",
+                Awaited::Application => "the application to answer",
             };
-            cx.say(t, &format!("waiting up to {} s for {what}", most.as_secs_f64()));
+            cx.say(t, &format!("waiting for {what}"));
         }
         if awaited.is_some() != std::mem::replace(&mut self.is_extended, awaited.is_some()) {
             let until = if self.is_extended { latest } else { t.max(start + least) };

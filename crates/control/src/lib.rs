@@ -6,6 +6,7 @@
 //! ActiveRules     the controller, which decides about all rules, and what carries out its effects
 //! Requests        the clients of the API; `views/` has the documents that they read
 //! PeriodicChecks  whether packets bypass the rules
+//! StopCondition   whether a user's cluster still commits
 //! Absences        whether nodes have left their addresses
 //! Context         the attached cluster, and the events, warnings and gaps that all parts report
 //! ```
@@ -31,6 +32,7 @@ mod selecting;
 pub mod session;
 pub mod signal_requests;
 pub mod status;
+mod stop;
 mod suspend;
 mod views;
 
@@ -223,6 +225,7 @@ pub fn apply_in<T>(
         absences: node_restarts::Absences::default(),
         asked_roles: asked_roles::AskedRoles::default(),
         cut: failover_waits::CutExtension::default(),
+        stop: stop::StopCondition::new(&cx),
         phases_until: None,
         cx,
     };

@@ -11,6 +11,7 @@ use super::periodic_checks::PeriodicChecks;
 use super::remote::{self, Command};
 use super::requests::Requests;
 use super::signal_requests::SignalRequests;
+use super::stop::StopCondition;
 use super::views::View;
 use super::{Progress, suspend};
 use raftq_attach::attached::address_changes::{LOOK_EVERY, RESTART};
@@ -56,6 +57,7 @@ pub(super) struct Control<'a> {
     pub(super) absences: Absences,
     pub(super) asked_roles: AskedRoles,
     pub(super) cut: CutExtension,
+    pub(super) stop: StopCondition,
     /// The time up to which phases were reported.
     pub(super) phases_until: Option<Nanos>,
 }
@@ -92,12 +94,17 @@ impl<'a> Control<'a> {
             remote::execute_commands(cx, rules, std::mem::take(&mut early))?;
             rules.select_links(cx);
             self.absences.follow(cx, rules, false)?;
-            self.cut.follow(cx, rules);
+            if self.stop.is_met(cx, rules, clock::now_ns()) {
+                return Ok(Ending::Stopped);
+            }
+            self.cut.follow(cx, rules, self.stop.can_tell());
+            rules.is_unwatched = self.stop.is_unwatched(cx);
             rules.advance(cx);
             self.requests.execute(cx, rules, &mut wants_reload);
             rules.failure.take().map_or(Ok(()), Err)?;
             if rules.controller.is_suspended() {
                 suspend::stop(cx, rules, &self.signals)?;
+                self.stop.begin_again();
             }
             self.forward_client_events()?;
             if let Some(ending) = self.check(clock::now_ns())? {
@@ -122,6 +129,9 @@ impl<'a> Control<'a> {
         }
         // An experiment has its own phases for this, and `--for` is the time until raftq detaches.
         let waits = run.mode() != Mode::Experiment && run.lasts.is_none();
+        if waits && self.stop.awaits_commit() {
+            return false;
+        }
         run.failovers
             .filter(|_| waits)
             .is_none_or(|it| self.recovery.is_over(&mut self.cx, it, now))

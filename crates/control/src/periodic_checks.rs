@@ -90,14 +90,14 @@ impl PeriodicChecks {
     fn look_at_sockets(&mut self, cx: &Context<'_>) {
         self.sockets_at = cx.t() + cx.t();
         self.sockets.look(&cx.attached, &PeerTraffic::of(&cx.attached).unused_ports());
-        // An experiment knows all members, and an agent has only some.
-        if cx.run.beside.is_some() || cx.run.controller.is_some() {
+        // An experiment knows all members.
+        if cx.run.beside.is_some() || cx.run.options.observes {
             return;
         }
         if let Err(e) = self.unlisted.look(&cx.attached) {
             log::debug!("cannot look for further members ({e})");
         }
-        if self.fallback.is_none() {
+        if self.fallback.is_none() && cx.run.controller.is_none() {
             self.fallback = FallbackPorts::at_start(&cx.attached).ok();
         }
     }

@@ -66,8 +66,9 @@ impl Controller {
         })
     }
 
+    /// By the user, or by the stop condition, which has a gap of its own.
     fn is_interrupted(&self) -> bool {
-        self.phase.ending() == Some(Ending::Interrupted)
+        matches!(self.phase.ending(), Some(Ending::Interrupted | Ending::Stopped))
     }
 
     fn never_acted(&self, record: &Record) -> Option<Gap> {

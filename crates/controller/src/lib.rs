@@ -45,6 +45,7 @@ mod messages;
 mod overlap;
 mod packets;
 pub mod phases;
+pub mod quorum;
 mod record;
 mod replies;
 mod requests;

@@ -74,11 +74,14 @@ pub struct Leader {
 
 /// The state of the cluster, as far as no report announces its changes.
 #[derive(Clone, Copy, Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent observations")]
 pub struct Observed {
     /// The leader, if one is known.
     pub leader: Option<Leader>,
     /// Whether a member of a running cluster is not as it was before the first fault.
     pub is_unsteady: bool,
+    /// Whether the stop condition still needs to see the undisturbed cluster.
+    pub is_unwatched: bool,
     /// How many packets the engine holds.
     pub held: u64,
     /// Whether the wire is watched for messages, and none was read so far.
@@ -152,6 +155,8 @@ pub enum Ending {
     Over,
     /// The user has ended it.
     Interrupted,
+    /// The stop condition of a running cluster has ended it.
+    Stopped,
     /// The verdict loop has failed.
     Broken,
 }

@@ -1,7 +1,8 @@
-//! Starts and ends the activations that the engine cannot start by itself: faults of nodes, and
-//! rules whose links depend on roles.
+//! Starts and ends the activations that the engine cannot start by itself: faults of nodes, rules
+//! whose links depend on roles, and cuts that need the steady state.
 
 use super::activation::{Activation, Binding, Cause, End, Plan, State, Target};
+use super::quorum::may_cut;
 use super::record::{Missed, Record, RuleId};
 use super::{Controller, Mode};
 use raftq_common::number::to_u32;
@@ -55,7 +56,7 @@ impl Controller {
             record.miss(record.starts_between(next, later), next.start, Missed::WaitedTooLong);
             return record.set_next(later);
         }
-        if self.has_to_wait(id, next) {
+        if self.observed.is_unwatched || self.has_to_wait(id, next) {
             self.records[id].agenda.ready = t;
             return;
         }
@@ -81,7 +82,15 @@ impl Controller {
         use table::ProcessAction::{Resume, Start};
         let record = &self.records[id];
         let heals = record.spec.rule.is_none() && matches!(record.fault().action, Start | Resume);
-        self.file.requires_steady_state && self.observed.is_unsteady && !heals
+        // Cuts of fixed links overlap as their file says, so an earlier fault excuses the members.
+        let is_excused = record.spec.is_guarded_cut() && self.is_disturbing();
+        self.file.requires_steady_state && self.observed.is_unsteady && !heals && !is_excused
+    }
+
+    /// Whether a fault of nodes or a cut is in force.
+    fn is_disturbing(&self) -> bool {
+        let mut active = self.records.all().iter().filter(|it| it.is_active());
+        active.any(|it| it.faults().next().is_some() || it.spec.rule.as_ref().is_some_and(may_cut))
     }
 
     fn wait_for_members(&mut self, id: RuleId) {

@@ -1,5 +1,6 @@
 //! What a file says about one rule, apart from the rule's place in its table.
 
+use super::quorum::may_cut;
 use raftq_common::time::Nanos;
 use raftq_core::packet::{LinkId, NodeId};
 use raftq_core::rules::Table;
@@ -12,6 +13,7 @@ use std::hash::{Hash, Hasher};
 
 /// One entry of `rules`, or a part of a step.
 #[derive(Clone, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub(super) struct Spec {
     pub(super) name: String,
     /// What it does to packets. Together with a fault: the packet or the event that triggers it.
@@ -27,6 +29,7 @@ pub(super) struct Spec {
     pub(super) has_random_groups: bool,
     pub(super) is_optional: bool,
     pub(super) is_of_step: bool,
+    requires_steady_state: bool,
 }
 
 /// Equal for rules that do the same to the same packets or nodes.
@@ -118,6 +121,7 @@ impl Spec {
                 .any(|group| matches!(group.word, RoleWord::Random(_))),
             is_optional: is_optional || (is_of_step && table.steps.are_optional),
             is_of_step,
+            requires_steady_state: table.requires_steady_state,
         }
     }
 
@@ -138,7 +142,16 @@ impl Spec {
 
     /// Whether the engine starts it, from one packet to the next, and not the controller.
     pub(super) fn is_started_by_engine(&self) -> bool {
-        self.rule.as_ref().is_some_and(|rule| rule.words.is_none())
+        self.rule.as_ref().is_some_and(|rule| rule.words.is_none()) && !self.is_guarded_cut()
+    }
+
+    /// Whether it cuts fixed links at a time, but only in the steady state.
+    pub(super) fn is_guarded_cut(&self) -> bool {
+        let is_timed = |it: &Rule| it.words.is_none() && it.sides.is_none() && it.on.is_none();
+        self.requires_steady_state
+            && !self.is_of_step
+            && self.fault.is_none()
+            && self.rule.as_ref().is_some_and(|it| is_timed(it) && may_cut(it))
     }
 
     /// Whether words such as `leader` or `random` have to be bound when it starts.

@@ -17,6 +17,7 @@ use super::{episodes, page, pairs, survey};
 use confirm::Suspicions;
 use fastrand::Rng;
 use raftq_common::clock::{now, since};
+use raftq_common::text::shown;
 use raftq_common::{Error, clock};
 use raftq_control::status::{self, Status};
 use raftq_core::rules::Source;
@@ -28,7 +29,7 @@ use raftq_kernel::terminal::color::{Line, TextStyle, bar};
 use raftq_nemesis::permission::ONLY_MINORITY;
 use raftq_results::facts::Fact;
 use raftq_results::gap::Missing;
-use raftq_results::outcome::BAD_INPUT;
+use raftq_results::outcome::{BAD_INPUT, HOLDS, UNDECIDED};
 use raftq_results::stored_run::StoredRun;
 use raftq_results::verdict_stored::Summary;
 use raftq_scenario::{Replacements, Scenario, is_scenario};
@@ -95,8 +96,29 @@ impl Hunt {
         let last_look = running.into_last_look();
         let result = self.search(&mut space, status, &options);
         status.clear();
-        status::put(&last_look());
-        result
+        let (members, lost) = last_look();
+        status::put(&members);
+        // An interrupted run does not wait for the members.
+        if lost.is_empty() || !clock::interrupted() {
+            return result;
+        }
+        let lost = shown(&lost.join(", ")).into_owned();
+        status::put(&format!(
+            "raftq: the cluster needs its operator: {lost} did not respond at the end\n"
+        ));
+        result.map(|code| if code == HOLDS { UNDECIDED } else { code })
+    }
+
+    /// Prints what it would do to its running cluster. Fails if that would be refused.
+    pub fn dry_run(&self, status: &mut Status) -> Result<u8, Error> {
+        let mut space = self.space()?;
+        let Some((wanted, _)) = &self.running else { return Ok(0) };
+        let (running, left_out) = space.fit_to(wanted)?;
+        let faults =
+            format!("drawn from: {}\n{left_out}", crate::fault::list(space.faults.iter().copied()));
+        status::print(&running.preview(None, faults, None));
+        running.warnings.iter().for_each(|warning| status.warn(warning));
+        Ok(0)
     }
 
     /// Starts a run. The hunt has this much time left.
@@ -389,7 +411,10 @@ impl Hunt {
     /// Why the running cluster may not be as it was before this run.
     fn left_fault(&self, ended: &Ended) -> Option<String> {
         let acts_on_nodes = self.running.as_ref()?.0.allows.permission().is_some();
-        let is_left = |it| it == Missing::Members || (acts_on_nodes && it == Missing::Healing);
+        let is_left = |it| {
+            matches!(it, Missing::Members | Missing::Commits)
+                || (acts_on_nodes && it == Missing::Healing)
+        };
         match &ended.result {
             Ok(it) => Some(it.gaps.iter().find(|gap| is_left(gap.missing))?.cause.clone()),
             Err(error) => acts_on_nodes.then(|| error.to_string()),

@@ -122,6 +122,17 @@ impl Failovers {
         self.faults.is_empty() && self.application.is_none()
     }
 
+    /// A host was lost at this time. Its agent has then ended its faults, at a time that is unknown.
+    pub fn lose_host(&mut self, at_s: f64) {
+        for fault in &mut self.faults {
+            let is_before = matches!(fault.lasted, Measured::Took(s) if fault.start_s + s < at_s);
+            if !is_before {
+                fault.lasted = Measured::MoreThan((at_s - fault.start_s).max(0.0));
+                fault.all_back = Measured::NotMeasured;
+            }
+        }
+    }
+
     /// When the application was first down for longer than its limit, on the rules' clock.
     #[must_use]
     pub fn limit_passed_s(&self) -> Option<f64> {

@@ -47,6 +47,8 @@ pub enum Missing {
     Healing,
     /// A member of a running cluster is not back, or has lost its vote.
     Members,
+    /// The stop condition has ended the faults in a running cluster.
+    Commits,
     /// A fault has destroyed the data of a node.
     Data,
     /// It is unknown whether a fault caused the exit of a node.
@@ -67,11 +69,12 @@ impl Gap {
     }
 }
 
-/// The line with which a result begins if a member is not back. Otherwise empty.
+/// The lines with which a result begins if a running cluster was harmed. Otherwise empty.
 #[must_use]
 pub fn for_operator(gaps: &[Gap]) -> String {
-    let gap = gaps.iter().find(|gap| gap.missing == Missing::Members);
-    gap.map_or(String::new(), |gap| format!("raftq: {}\n", gap.cause))
+    let first = |missing| gaps.iter().find(|gap| gap.missing == missing);
+    let all = [Missing::Commits, Missing::Members].into_iter().filter_map(first);
+    all.fold(String::new(), |text, gap| text + "raftq: " + &gap.cause + "\n")
 }
 
 impl Missing {
@@ -97,6 +100,7 @@ impl Missing {
             | Self::Steps
             | Self::Healing
             | Self::Members
+            | Self::Commits
             | Self::Data
             | Self::ExitCause
             | Self::History

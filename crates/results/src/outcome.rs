@@ -188,6 +188,14 @@ pub struct Totals {
 }
 
 impl Outcome {
+    /// Sets the times of the faults, as far as its gaps leave them known.
+    pub fn set_failovers(&mut self, failovers: Failovers) {
+        self.failovers = failovers;
+        for gap in self.gaps.iter().filter(|gap| gap.missing == Missing::Host) {
+            self.failovers.lose_host(gap.from_s);
+        }
+    }
+
     /// Whether an invariant was violated on the wire.
     #[must_use]
     pub fn is_violated(&self) -> bool {

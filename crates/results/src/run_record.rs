@@ -212,9 +212,10 @@ impl RunRecord {
 
     /// The verdict of a run that neither holds nor is violated, and its main cause.
     fn obstacle(&self, checks: &[Finding]) -> (RunVerdict, String) {
-        const BY_PRECEDENCE: [(Missing, RunVerdict); 7] = [
+        const BY_PRECEDENCE: [(Missing, RunVerdict); 8] = [
             (Missing::Control, RunVerdict::Failed),
             // These explain a rule that never matched.
+            (Missing::Commits, RunVerdict::Undecided),
             (Missing::Members, RunVerdict::Undecided),
             (Missing::Host, RunVerdict::Undecided),
             (Missing::RestOfRun, RunVerdict::Undecided),

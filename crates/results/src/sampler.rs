@@ -247,6 +247,7 @@ mod tests {
             leader,
             member: None,
             term: Some(term),
+            index: None,
         });
         View { status, at: Duration::from_secs(3), ..View::default() }
     }

@@ -5,8 +5,10 @@ use super::{AttachArgs, Target, run};
 use crate::cli::fleet::FleetArgs;
 use crate::cli::probe::ProbeArgs;
 use crate::cli::{bad_input, no_adapter};
+use raftq_common::Error;
+use raftq_common::text::shown;
 use raftq_common::time::Nanos;
-use raftq_control::failover::{Cut, WAIT_MAX};
+use raftq_control::failover::Cut;
 use raftq_control::status;
 use raftq_core::rules::{Inputs, Source};
 use raftq_discover::survey;
@@ -32,6 +34,9 @@ pub(in crate::cli) struct CutArgs {
     /// Write a directory with a report
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
+    /// Show the cluster and what would be done to it, and change nothing
+    #[arg(long)]
+    dry_run: bool,
     #[command(flatten)]
     target: Target,
     #[command(flatten)]
@@ -40,7 +45,9 @@ pub(in crate::cli) struct CutArgs {
     fleet: FleetArgs,
 }
 
-pub(in crate::cli) fn cut(CutArgs { node, out, mut target, probe, fleet }: CutArgs) -> ExitCode {
+pub(in crate::cli) fn cut(
+    CutArgs { node, out, dry_run, mut target, probe, fleet }: CutArgs,
+) -> ExitCode {
     if let Some(Err(error)) = (!fleet.is_given()).then(doctor::privileged) {
         return crate::cli::failed(&error);
     }
@@ -50,9 +57,12 @@ pub(in crate::cli) fn cut(CutArgs { node, out, mut target, probe, fleet }: CutAr
         }
         match (&survey::all()[..], survey::etcd()) {
             ([only], _) => target.seen = Some(only.clone()),
-            ([], Some(at)) => {
+            ([], Some(url)) => {
+                if let Err(error) = check_guess(&url) {
+                    return crate::cli::failed(&error);
+                }
                 target.adapter.get_or_insert_with(|| "etcd".into());
-                target.attach.push(format!("http://{at}"));
+                target.attach.push(url);
             }
             ([], None) if survey::is_in_project() => {
                 let code = bad_input(
@@ -65,7 +75,8 @@ pub(in crate::cli) fn cut(CutArgs { node, out, mut target, probe, fleet }: CutAr
             ([], None) => {
                 return bad_input(
                     "raftq: found no cluster that a shipped adapter fits; name one with --compose, \
-                     --statefulset or --selector and --port, or write `raftq new rules`\n",
+                     --statefulset or --selector and --port, or with --adapter NAME and --attach \
+                     URL, or write `raftq new rules`\n",
                 );
             }
             (several, _) => {
@@ -80,24 +91,43 @@ pub(in crate::cli) fn cut(CutArgs { node, out, mut target, probe, fleet }: CutAr
     let (lasts, cut, longer) = if let Some(lasts) = target.lasts.take() {
         (lasts, Cut::Exact, String::new())
     } else {
-        let most = WAIT_MAX.as_secs_f64();
-        let probed = if probe.is_given() { ", and until the application answers" } else { "" };
-        (
-            LASTS,
-            Cut::Between(LASTS, WAIT_MAX),
-            format!(" (up to {most} s if no new leader comes{probed})"),
-        )
+        let probed = if probe.is_given() { " and the application answers" } else { "" };
+        (LASTS, Cut::AtLeast(LASTS), format!(" (or until a new leader is elected{probed})"))
     };
     let place = target.seen.as_ref().map_or(String::new(), |seen| format!(", among {seen}"));
     let seconds = lasts.as_secs_f64();
-    status::put(&format!("raftq: will cut `{node}` off for {seconds} s{longer}{place}\n"));
+    let will = if dry_run { "would" } else { "will" };
+    status::put(&format!("raftq: {will} cut `{node}` off for {seconds} s{longer}{place}\n"));
     let lasts = format!("{}ms", lasts.0.div_ceil(1_000_000));
     let rule = json!({ "name": "cut", "between": [node, "rest"], "do": "drop", "for": lasts });
     let text =
         Some(Source::new("cut", format!("rules:\n  - {rule}\nrequire_steady_state: true\n")));
     let capture_max = raftq_core::rules::size(super::CAPTURE_MAX).expect("it is a size");
     let cut = Some(cut);
-    run(&AttachArgs { text, cut, target, capture_max, out, probe, fleet, ..AttachArgs::default() })
+    run(&AttachArgs {
+        text,
+        cut,
+        target,
+        capture_max,
+        out,
+        dry_run,
+        probe,
+        fleet,
+        ..AttachArgs::default()
+    })
+}
+
+/// Refuses the etcd of this host if the user's own client would call none of its port.
+fn check_guess(url: &str) -> Result<(), Error> {
+    let port = |url: &str| url.trim_end_matches('/').rsplit(':').next()?.parse::<u16>().ok();
+    let named = std::env::var("ETCDCTL_ENDPOINTS").unwrap_or_default();
+    if named.is_empty() || named.split(',').any(|it| port(it.trim()) == port(url)) {
+        return Ok(());
+    }
+    Err(Error::input_with_hint(
+        format!("an etcd listens at {url}, but ETCDCTL_ENDPOINTS has {}", shown(&named)),
+        "name the one to cut: --adapter etcd --attach URL",
+    ))
 }
 
 /// What to type instead, if the cut fails only because nothing shows the leader.
@@ -112,7 +142,7 @@ pub(super) fn needs_name(args: &AttachArgs, known: &Discovered) -> Option<String
         ["cut", names.first()?].into_iter().chain(options.iter().map(|it| &**it)).collect();
     Some(format!(
         "raftq: nothing shows which node leads; name one of {}:\n       {}\n",
-        raftq_common::text::shown(&names.join(", ")),
+        shown(&names.join(", ")),
         raftq_results::commands::privileged(&words),
     ))
 }

@@ -57,7 +57,7 @@ pub(super) fn find(args: &AttachArgs) -> Result<Discovered, ExitCode> {
 /// Whether only its URLs name the nodes of a cut, as they do for `raftq run`.
 fn is_one_url_per_node(args: &AttachArgs, adapter: &str) -> bool {
     let has_only_urls =
-        args.cut.is_some() && args.target.cluster.is_none() && args.target.attach.len() > 1;
+        args.cut.is_some() && args.target.cluster.is_none() && !args.target.attach.is_empty();
     has_only_urls && Adapter::load(adapter).is_ok_and(|it| it.check_members(&[]).is_err())
 }
 
@@ -87,7 +87,7 @@ fn ask_if_possible(args: &AttachArgs, known: &Discovered) -> Option<Arc<Found>> 
         Adapter::load(table.nodes.iter().find_map(survey::adapter_of_node).or(etcd)?).ok()?;
     let ask = |urls: &[String]| Found::ask(&adapter, urls, Some(&table), &known.names).ok();
     // Nodes that share an address have other ports than the usual one, which only their list shows.
-    let found = ask(&[]).or_else(|| ask(&[format!("http://{}", etcd.and(survey::etcd())?)]))?;
+    let found = ask(&[]).or_else(|| ask(&[etcd.and_then(|_| survey::etcd())?]))?;
     (found.is_listed() && found.await_status().is_ok()).then(|| Arc::new(found))
 }
 

@@ -11,7 +11,7 @@ cluster:
     n2: 10.77.0.2:2380
     n3: 10.77.0.3:2380
 
-# Faults wait until all members are back, and none takes the majority while one is down.
+# Faults wait for all members, spare the majority of a degraded cluster, and end if commits stop.
 require_steady_state: true
 
 rules:

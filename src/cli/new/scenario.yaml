@@ -11,8 +11,8 @@ cluster: { adapter: embedded, nodes: 3 }
 # set, which is cheaper to check and finds lost writes.
 load: { workload: register, clients: 6, keys: 4, rate: 300, timeout: 500ms }
 
-# In a running cluster, faults wait until all members are back, and none takes the majority
-# while one is down.
+# In a running cluster, faults wait for all members, spare the majority of a degraded cluster,
+# and end if commits stop.
 require_steady_state: true
 
 rules:

@@ -18,10 +18,11 @@ use probe::Prober;
 use raftq_attach::attached::Attached;
 use raftq_common::time::Nanos;
 use raftq_common::{Error, clock};
+use raftq_controller::quorum::disturbs;
 use raftq_core::engine::SeenTransition;
 use raftq_core::observe::{Role, Transition};
 use raftq_core::packet::NodeId;
-use raftq_core::rules::table::{Action, Rule};
+use raftq_core::rules::table::Rule;
 use raftq_core::rules::{Probe, Table};
 use raftq_datapath::monitor::counts::Tally;
 use raftq_harness::process::leave_signals_to_others;
@@ -49,13 +50,9 @@ pub enum Cut {
     /// It lasts as long as its rule.
     Exact,
     /// It lasts this long, or else until a leader that it cuts off is replaced and the
-    /// application answers. The second time limits that, besides the limit of the probe.
-    Between(Nanos, Nanos),
+    /// application answers.
+    AtLeast(Nanos),
 }
-
-/// That limit if raftq cannot see whether the members come back. Some systems stay split after a
-/// long partition: Erlang gives up on a node after 45 s, and TCP's back-off can double a cut.
-pub const UNASKED_WAIT_MAX: Nanos = Nanos::from_secs(20);
 
 /// The state of the application during a cut.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -131,8 +128,7 @@ impl FailoverWatch {
 
     /// A rule has become active.
     pub(super) fn activated(&self, t: Nanos, rule: &Rule, table: &Table) {
-        use Action::{Accept, Breakpoint, Mark, Trigger};
-        if rule.actions.iter().all(|it| matches!(it, Accept | Breakpoint | Mark(_) | Trigger(_))) {
+        if !disturbs(rule) {
             return;
         }
         let ends = rule.links.iter().map(|link| <[NodeId; 2]>::from(link.ends(table.nodes.len())));
@@ -187,6 +183,11 @@ impl FailoverWatch {
         self.prober.as_ref()?.limit()
     }
 
+    /// That limit, if it has passed.
+    pub(super) fn passed_max_downtime(&self) -> Option<Nanos> {
+        self.prober.as_ref().filter(|it| it.has_passed_limit())?.limit()
+    }
+
     /// What the probe has seen of the first fault so far.
     pub(super) fn application(&self) -> Probed {
         let Some(prober) = self.prober.as_ref().filter(|it| !it.has_passed_limit()) else {
@@ -206,6 +207,12 @@ impl FailoverWatch {
     pub(super) fn missing(&self) -> Vec<String> {
         let waits = self.cut.is_some() || self.prober.is_some();
         if waits { lock(&self.tracker).missing() } else { Vec::new() }
+    }
+
+    /// Whether a member is not yet seen to be back.
+    #[must_use]
+    pub fn awaits_members(&self) -> bool {
+        !self.missing().is_empty()
     }
 
     /// Whether the application has not answered since this time of the host's clock, and is still

@@ -186,8 +186,10 @@ impl Controller {
 
     /// The run ends, whether or not all steps were taken.
     pub(super) fn abandon_steps(&mut self, ending: Ending) {
-        if ending != Ending::Interrupted {
-            self.stop_steps("the time of the run is over");
+        match ending {
+            Ending::Interrupted => {}
+            Ending::Stopped => self.stop_steps("the stop condition has ended all faults"),
+            Ending::Over | Ending::Broken => self.stop_steps("the time of the run is over"),
         }
         self.steps.waiting = None;
         self.effects.push(Effect::PauseLoad(false));

@@ -1,17 +1,23 @@
 //! Counts of what was read on the wire so far, for status displays: messages by kind, and the role
 //! of each node.
 //!
-//! The thread that watches the wire writes them, the main thread reads them, and neither waits.
-//! Each number is a separate atomic, so two that are read together may differ by a message.
+//! The thread that watches the wire writes them, and the main thread reads them. Each number is a
+//! separate atomic, so two that are read together may differ by a message.
 
+use super::commits::{Commits, GroupCommits};
+use raftq_common::clock;
 use raftq_common::number::to_usize;
+use raftq_common::time::Nanos;
 use raftq_core::engine::counters::Count;
 use raftq_core::observe::{Event, Leaders, Role, Seen, adopted_term};
 use raftq_core::packet::NodeId;
 use raftq_core::rules::Table;
 use raftq_core::wire::Kind;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+
+/// How often the commits of the groups are passed on.
+const COMMITS_EVERY: Nanos = Nanos::from_millis(100);
 
 /// What was read so far.
 #[derive(Debug)]
@@ -22,6 +28,8 @@ pub struct Tally {
     term: Count,
     is_wiped: AtomicBool,
     lagging: Lagging,
+    /// It is locked only to replace or to clone the pointer.
+    commits: Mutex<Arc<[GroupCommits]>>,
 }
 
 /// The nodes whose last append ended before the commit index in it, in the selected group. Each has
@@ -61,6 +69,12 @@ impl Tally {
     #[must_use]
     pub fn lagging(&self) -> Lagging {
         self.lagging.clone()
+    }
+
+    /// When each group has last committed, on the host's clock.
+    #[must_use]
+    pub fn commits(&self) -> Arc<[GroupCommits]> {
+        Arc::clone(&self.commits.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     /// Messages of each kind that were read.
@@ -107,6 +121,9 @@ pub struct TallyWriter {
     tally: Arc<Tally>,
     leaders: Leaders,
     led: Option<(NodeId, u64)>,
+    commits: Commits,
+    /// When they are passed on next.
+    commits_due: Nanos,
 }
 
 impl TallyWriter {
@@ -120,9 +137,16 @@ impl TallyWriter {
             term: Count::default(),
             is_wiped: AtomicBool::new(false),
             lagging: Lagging(table.nodes.iter().map(|_| Count::default()).collect()),
+            commits: Mutex::default(),
         };
         let leaders = Leaders::of(table.group.as_deref());
-        Self { tally: Arc::new(tally), leaders, led: None }
+        Self {
+            tally: Arc::new(tally),
+            leaders,
+            led: None,
+            commits: Commits::new(table),
+            commits_due: Nanos::ZERO,
+        }
     }
 
     /// The tally, for the thread that reads it.
@@ -140,9 +164,21 @@ impl TallyWriter {
     /// Counts an event. Has to get the same events as the observer.
     pub fn see(&mut self, event: &Event) {
         match event {
-            Event::Seen(seen) => self.receive(seen),
+            Event::Seen(seen) => {
+                self.receive(seen);
+                self.follow_commits(clock::now_ns(), seen);
+            }
             Event::Missed { messages, .. } => self.tally.missed.add(*messages),
             _ => {}
+        }
+    }
+
+    fn follow_commits(&mut self, now: Nanos, seen: &Seen) {
+        self.commits.see(now, seen);
+        if now >= self.commits_due {
+            self.commits_due = now + COMMITS_EVERY;
+            let groups = self.commits.groups(now).into();
+            *self.tally.commits.lock().unwrap_or_else(PoisonError::into_inner) = groups;
         }
     }
 
@@ -190,7 +226,6 @@ impl TallyWriter {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use raftq_common::time::Nanos;
     use raftq_core::rules::{Inputs, Source};
     use raftq_core::wire::{Message, Way};
 

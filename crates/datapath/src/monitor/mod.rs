@@ -7,6 +7,7 @@
 //! That reduces the coverage, but makes nothing else wrong, because each message is evidence by
 //! itself.
 
+pub mod commits;
 pub mod counts;
 mod deliveries;
 mod message_reader;
