@@ -223,7 +223,7 @@ test-endings:
 test-steady:
 	@RAFTQ_BUILD=full tools/test.sh built
 	@tools/run.sh user $(TARGET)/systems/raftq get consul nomad vault
-	@RAFTQ_STEADY=all tools/test.sh long --no-capture running::states::
+	@RAFTQ_STEADY=all tools/test.sh long --no-capture running::states:: fleet::running::
 
 test-simulation:
 	@tools/run.sh user env RAFTQ_SIMULATION_SECONDS=$(or $(SECONDS),1800) RAFTQ_SIMULATION_SEED=$(or $(SEED),0) \

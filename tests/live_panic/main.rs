@@ -43,6 +43,8 @@ fn attach_and_panic(rules: &Path) {
         wire: None,
         inline: None,
         local: None,
+        alone: None,
+        closed: &[],
         observes: false,
         secrets: None,
     };

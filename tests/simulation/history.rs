@@ -21,6 +21,8 @@ pub(crate) struct History {
     pub(crate) leaders: Vec<(Ms, Option<usize>)>,
     pub(crate) packets: Vec<Packet>,
     pub(crate) jobs: Vec<JobRecord>,
+    /// What the cluster could do at each heartbeat, if its nodes are asked.
+    pub(crate) rounds: Vec<Round>,
     pub(crate) events: Vec<Happened>,
     /// From when to when raftq was stopped.
     pub(crate) stops: Vec<(Ms, Ms)>,
@@ -58,6 +60,17 @@ pub(crate) struct Packet {
     pub(crate) arrived: Option<Ms>,
     /// False if a pause of a real node has falsified these times.
     pub(crate) is_timed: bool,
+}
+
+/// One round of heartbeats.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Round {
+    pub(crate) at: Ms,
+    /// Whether a fault of raftq has affected it.
+    pub(crate) is_disturbed: bool,
+    /// Whether those faults alone have left a quorum.
+    pub(crate) is_spared: bool,
+    pub(crate) commits: bool,
 }
 
 /// An action on a node.

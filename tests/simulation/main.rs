@@ -15,6 +15,7 @@ mod real;
 mod reduce;
 mod script;
 mod steady;
+mod stop;
 mod vocabulary;
 mod world;
 

@@ -23,6 +23,7 @@ const CLUSTER: &str = "cluster: { protocol: etcd, optional: any, max_rate: 100, 
                        { n1: 10.0.0.1:7000, n2: 10.0.0.2:7000, n3: 10.0.0.3:7000 } }";
 
 #[derive(Clone, Debug, Default, PartialEq)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent settings")]
 pub(crate) struct Script {
     pub(crate) mode: Mode,
     /// The verdict loop is on another host.
@@ -31,6 +32,8 @@ pub(crate) struct Script {
     pub(crate) is_leaderless: bool,
     /// Besides the heartbeats, packets come right before and after each new table.
     pub(crate) is_busy: bool,
+    /// The nodes are asked whether they commit, so the stop condition applies.
+    pub(crate) is_asked: bool,
     /// The longest that an order or a report is on its way.
     pub(crate) lag: Ms,
     /// `--for`, or `lasts` of a scenario.
@@ -73,12 +76,33 @@ pub(crate) enum Input {
     Idle(Ms),
     /// A member is not as it was at first, for this time.
     Unsteady(Ms),
+    /// Something happens to a node for this time, and nothing tells raftq.
+    Damage(Damage, usize, Ms),
     /// The main thread gets no CPU for this time.
     Starve(Ms),
     /// The next job on this node takes this time.
     Slow(usize, Ms),
     /// The next job on this node fails.
     Fail(usize),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Damage {
+    Dies,
+    /// It responds, but is too far behind to help with a commit.
+    Lags,
+    /// It loses its link to the next node.
+    Unlinked,
+    /// It says that all members follow a leader.
+    Misreports,
+}
+
+impl Damage {
+    pub(crate) const ALL: [Self; 4] = [Self::Dies, Self::Lags, Self::Unlinked, Self::Misreports];
+
+    fn word(self) -> String {
+        format!("{self:?}").to_lowercase()
+    }
 }
 
 impl Mode {
@@ -102,6 +126,7 @@ impl Script {
                 ("fleet", _) => script.is_fleet = true,
                 ("leaderless", _) => script.is_leaderless = true,
                 ("busy", _) => script.is_busy = true,
+                ("asked", _) => script.is_asked = true,
                 ("lag", time) => script.lag = parse_time(time),
                 ("for", time) => script.lasts = Some(parse_time(time)),
                 ("file", file) => script.file = flow::parse(file),
@@ -119,6 +144,7 @@ impl fmt::Display for Script {
             self.is_fleet.then(|| "fleet".into()),
             self.is_leaderless.then(|| "leaderless".into()),
             self.is_busy.then(|| "busy".into()),
+            self.is_asked.then(|| "asked".into()),
             (self.lag > 0).then(|| format!("lag {}", time(self.lag))),
             self.lasts.map(|lasts| format!("for {}", time(lasts))),
             Some(format!("file {}", flow::show(&self.file))),
@@ -155,7 +181,10 @@ impl Input {
             "starve" => Self::Starve(parse_time(rest)),
             "slow" => Self::Slow(node(first), parse_time(second)),
             "fail" => Self::Fail(node(rest)),
-            _ => panic!("`{text}` is no input"),
+            _ => match Damage::ALL.into_iter().find(|it| it.word() == word) {
+                Some(damage) => Self::Damage(damage, node(first), parse_time(second)),
+                None => panic!("`{text}` is no input"),
+            },
         }
     }
 }
@@ -177,6 +206,9 @@ impl fmt::Display for Input {
             Self::Client(event, node) => write!(f, "client {event} n{}", node + 1),
             Self::Idle(lasts) => write!(f, "idle {}", time(*lasts)),
             Self::Unsteady(lasts) => write!(f, "unsteady {}", time(*lasts)),
+            Self::Damage(it, node, lasts) => {
+                write!(f, "{} n{} {}", it.word(), node + 1, time(*lasts))
+            }
             Self::Starve(lasts) => write!(f, "starve {}", time(*lasts)),
             Self::Slow(node, lasts) => write!(f, "slow n{} {}", node + 1, time(*lasts)),
             Self::Fail(node) => write!(f, "fail n{}", node + 1),

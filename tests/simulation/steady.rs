@@ -3,7 +3,8 @@
 use crate::history::History;
 use crate::script::{Ms, Script};
 
-const RULES: [&str; 4] = [
+const RULES: [&str; 5] = [
+    "between: [n2, rest], do: drop",
     "between: [leader, rest], do: drop",
     "from: random, do: drop",
     "node: leader, do: kill",
@@ -40,7 +41,9 @@ fn a_fault_waits_for_the_steady_state_only_if_its_file_requires_that() {
             None => false,
             Some((from, to)) => {
                 let due = if is_required { at.max(100 + unsteady) } else { at };
-                (due..due + MARGIN).contains(&from) && (to - from - 1_000).abs() < MARGIN
+                // If the engine starts the rule, no table brings packets at its start.
+                let margin = if rule == RULES[0] && !is_required { 2 * MARGIN } else { MARGIN };
+                (due..due + MARGIN).contains(&from) && (to - from - 1_000).abs() < margin
             }
         };
         assert!(is_right, "seed {seed}: felt {:?}\n{script}\n{history}", felt(&history));

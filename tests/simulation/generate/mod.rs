@@ -39,6 +39,7 @@ pub(crate) fn script(seed: u64) -> Script {
     // Often so long that all inputs come.
     let least = inputs.last().filter(|_| it.chance(70)).map_or(0, |last| last.0 / 500);
     Script {
+        is_asked: false,
         mode,
         is_fleet,
         is_leaderless: it.chance(8),

@@ -4,8 +4,10 @@
 //! seams.rs      starts the real control plane in this world
 //! datapath.rs   the real engine, behind late orders and reports
 //! nodes.rs      three nodes, their leader, and the jobs on them
+//! commits.rs    whether they commit
 //! ```
 
+mod commits;
 mod datapath;
 mod nodes;
 mod seams;
@@ -15,6 +17,7 @@ pub(crate) use seams::{HEALING, run};
 use crate::flow;
 use crate::history::{History, NEVER, Reply, Sent, ms, nanos};
 use crate::script::{Input, Ms, NODES, Script};
+use commits::Commits;
 use datapath::Datapath;
 use nodes::Nodes;
 use raftq_common::time::Nanos;
@@ -51,6 +54,7 @@ struct World {
     history: History,
     datapath: Option<Datapath>,
     nodes: Nodes,
+    commits: Commits,
     /// What SIGHUP reads.
     file: Value,
     next_heartbeat: Ms,
@@ -85,6 +89,7 @@ impl World {
             history: History { margin, jitter: 1, leaders, ..History::default() },
             datapath: None,
             nodes,
+            commits: Commits::default(),
             file: script.file.clone(),
             next_heartbeat: 1,
             starved_until: 0,
@@ -150,6 +155,9 @@ impl World {
         }
         if self.next_heartbeat <= now {
             self.next_heartbeat = now + HEARTBEAT;
+            if self.script.is_asked {
+                self.commits.begin_round(now, &mut self.history);
+            }
             self.send_heartbeats();
         }
         if let Some(datapath) = &mut self.datapath {
@@ -221,6 +229,9 @@ impl World {
             Input::Idle(lasts) => self.next_heartbeat = self.next_heartbeat.max(now + lasts),
             Input::Starve(lasts) => self.starved_until = self.starved_until.max(now + lasts),
             Input::Unsteady(lasts) => self.nodes.steady_from = now + lasts,
+            Input::Damage(damage, node, lasts) => {
+                self.commits.damages.push((damage, node, now, now + lasts));
+            }
             Input::Slow(node, lasts) => self.nodes.all[node].next_job_takes = lasts,
             Input::Fail(node) => self.nodes.all[node].next_job_fails = true,
         }

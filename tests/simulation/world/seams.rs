@@ -26,6 +26,7 @@ use raftq_nemesis::healer::Healer;
 use raftq_nemesis::host::Jobs;
 use raftq_nemesis::host::{Host, Judge, RoleReport, SimulatedNodes};
 use raftq_nemesis::permission::FaultFlags;
+use raftq_nemesis::steady::ReportedCommits;
 use raftq_nemesis::{Happened, Hosted};
 use std::cell::Cell;
 use std::sync::atomic::AtomicBool;
@@ -43,6 +44,8 @@ const OPTIONS: Options<'static> = Options {
     wire: None,
     inline: None,
     local: None,
+    alone: None,
+    closed: &[],
     observes: false,
     secrets: None,
 };
@@ -167,6 +170,11 @@ impl SimulatedNodes for Shared {
     fn is_unsteady(&self) -> bool {
         let world = self.lock();
         world.now < world.nodes.steady_from
+    }
+
+    fn commits(&self) -> Option<ReportedCommits> {
+        let world = self.lock();
+        world.script.is_asked.then(|| world.commits.reported(world.now, &world.history))
     }
 
     fn worker(&self) -> Box<dyn Jobs> {

@@ -107,6 +107,39 @@ fn a_fleet_is_set_up_used_and_removed() {
 }
 
 #[test]
+fn one_host_cuts_its_own_member_and_names_the_commands_for_the_others() {
+    let fleet = Fleet::bare(3);
+    let (_servers, [config, program]) = reachable(&fleet);
+    let _etcd = super::Etcd::start_with(&fleet, &raftq_testkit::etcd::QUICK);
+    let (before, home) = (Before::look(fleet.spaces()), format!("HOME={}", fleet.file("home")));
+    let on_host = |name: &str, line: &str| {
+        let mut shell =
+            fleet.hosts[0].start(name, &["env", "--unset=XDG_STATE_HOME", &home, "sh", "-c", line]);
+        let status = shell.wait(4 * LIMIT).expect("it ends");
+        (status.code(), shell.stderr() + &shell.stdout())
+    };
+    let (code, said) =
+        on_host("own", &format!("{RAFTQ} cut n1 --for 1s --out {}", fleet.file("out")));
+    assert_eq!(code, Some(0), "{said}");
+    let summary = fs::read(fleet.file("out/summary.json")).expect(&said);
+    let summary: serde_json::Value = serde_json::from_slice(&summary).expect("JSON");
+    let links = summary["network"]["links"].as_array().expect("links");
+    assert_eq!(links.iter().filter(|it| it["dropped"] != 0).count(), 4, "{said}");
+    before.must_be_back(&said);
+
+    let (code, said) = on_host("other", &format!("{RAFTQ} cut n2 --for 1s"));
+    assert!(code == Some(5) && said.contains("only n1 is on this host"), "{said}");
+    let commands: Vec<&str> = said.lines().filter(|it| it.trim().starts_with(RAFTQ)).collect();
+    let [up, cut] = commands[..] else { panic!("{said}") };
+    // The test's ssh has a configuration of its own.
+    let (code, said) = on_host("up", &format!("{up} {config} {program}"));
+    assert_eq!(code, Some(0), "{said}");
+    let (code, said) = on_host("cut", cut);
+    assert!(code == Some(0) && said.contains("h2 (n2)"), "{said}");
+    assert_eq!(on_host("down", &format!("{RAFTQ} fleet down")).0, Some(0));
+}
+
+#[test]
 fn agents_of_another_server_get_a_key_and_limits_and_no_password_in_their_arguments() {
     let users = "authorization { users: [{ user: me, password: s3cret }, { user: guest }] }";
     let fleet = Fleet::bare(1).with_servers(1, &format!("{users}\nno_auth_user: guest"));

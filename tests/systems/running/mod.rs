@@ -7,6 +7,7 @@ mod pinning;
 mod probe;
 mod states;
 mod steady;
+mod stop;
 
 use nix::sys::signal::Signal;
 use raftq_common::clock::wait_for;

@@ -67,8 +67,10 @@ fn downtime_in(log: &str) -> f64 {
 fn the_downtime_behind_a_proxy_is_that_of_its_log_and_violates_a_limit() {
     let user = User::new(&[]);
     let (proxy, leader) = (user.proxy(), format!("n{}", user.etcd.leader() + 1));
+    // Unlike `raftq cut`, this goes on after the limit.
+    user.write("r.yaml", &"rules: [{ name: cut, between: [leader, rest], do: drop, for: 12s }]");
     let (code, said) = end(user.start(&format!(
-        "cut --for 12s --adapter etcd --attach URL --out out --max-downtime 300ms \
+        "--rules r.yaml --adapter etcd --attach URL --out out --max-downtime 300ms \
          --probe http://me:secret@{PROXY}/health"
     )));
     assert!(code == Some(1) && said.contains("downtime violated: "), "{said}");
@@ -102,6 +104,20 @@ fn an_application_that_never_fails_over_passes_no_limit() {
 }
 
 #[test]
+fn a_limit_that_has_passed_ends_a_cut() {
+    let user = User::new(&[]);
+    let (code, said) = end(user.start(
+        "cut n1 --for 1h --adapter etcd --attach URL --probe URL/health --max-downtime 1s --out out",
+    ));
+    assert!(code == Some(1) && said.contains("down for more than its limit of 1 s"), "{said}");
+    let all = user.failovers(&said);
+    assert!(
+        all["application"]["is_down"] == false && took(&all["faults"][0]["all_back"]) > 0.0,
+        "{all}"
+    );
+}
+
+#[test]
 fn an_interrupted_cut_does_not_keep_the_limit() {
     let user = User::new(&[]);
     let raftq =
@@ -117,7 +133,7 @@ fn a_cut_lasts_until_the_nodes_report_a_new_leader_or_says_that_none_came() {
     let user = User::new(&["--election-timeout=11000"]);
     let adapter = include_str!("../../../adapters/etcd/adapter.yaml");
     user.write("asked.yaml", &adapter.replace("\nprotocol: etcd", ""));
-    let cut = "cut --adapter ./asked.yaml --attach URL";
+    let cut = "cut --adapter ./asked.yaml --attach URL --failover-within 1m";
     let (code, said) = end(user.start(&format!("{cut} --for 300ms")));
     assert!(code == Some(0) && said.contains("warning: no failover: "), "{said}");
 

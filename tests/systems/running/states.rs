@@ -2,6 +2,7 @@
 //! the same, and it takes writes. `make test-steady` runs all systems; otherwise only the first.
 
 mod adapters;
+mod damage;
 mod expiring;
 
 use super::{CALL, until};
@@ -92,14 +93,18 @@ impl Case {
         listed.into_iter().filter(|it| it.votes).map(|it| it.name).collect()
     }
 
-    fn raftq(&self, words: &str) -> (Option<i32>, String) {
+    fn command(&self, words: &str) -> Command {
         let places = self.cluster.places().iter();
         let urls = places.map(|it| format!("--attach={}:{}", it.address, it.ports["client"]));
         let mut raftq = Command::new(RAFTQ);
         raftq.args(words.replace("SYSTEM", self.system).split(' ')).args(urls);
         raftq.env("VAULT_TOKEN", "the-users-token").current_dir(self.home.path());
-        let (code, out, err) =
-            self.cluster.clients().inside(|| cli::printed(&mut raftq)).expect("a namespace");
+        raftq
+    }
+
+    fn raftq(&self, words: &str) -> (Option<i32>, String) {
+        let printed = || cli::printed(&mut self.command(words));
+        let (code, out, err) = self.cluster.clients().inside(printed).expect("a namespace");
         (code, format!("{} {:?}: {words}: {code:?}\n{err}{out}", self.system, self.state))
     }
 
@@ -157,9 +162,14 @@ impl Case {
     }
 }
 
-fn check(state: State, systems: &[&'static str]) {
+/// Those of the systems that are to be tested.
+fn chosen(systems: &[&'static str]) -> Vec<&'static str> {
     let chosen = std::env::var("RAFTQ_STEADY").unwrap_or(systems[0].into());
-    for system in systems.iter().filter(|it| chosen == "all" || chosen.contains(*it)) {
+    systems.iter().copied().filter(|it| chosen == "all" || chosen.contains(it)).collect()
+}
+
+fn check(state: State, systems: &[&'static str]) {
+    for system in chosen(systems) {
         Case::start(system, state).check();
     }
 }
@@ -206,4 +216,6 @@ fn the_bucket_fits_the_limits_of_an_account() {
         let (code, said) = case.raftq(&format!("run scenario.yaml --user {user}:made-up"));
         assert!(code == Some(0) && said.contains("removed its"), "{said}");
     }
+    let (code, said) = case.raftq("run scenario.yaml --user small:made-up");
+    assert!(code == Some(5) && said.contains("so raftq writes nothing"), "{said}");
 }

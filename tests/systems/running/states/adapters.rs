@@ -30,6 +30,7 @@ const ACCOUNTS: &str = "      no_auth_user: free
       accounts {
         A { jetstream: enabled, users: [{ user: free, password: made-up }] }
         B { jetstream { max_consumers: 1000 }, users: [{ user: consumers, password: made-up }] }
+        D { jetstream { max_file: 2MB }, users: [{ user: small, password: made-up }] }
         C { jetstream { max_bytes_required: true }, users: [{ user: bytes, password: made-up }] }
       }
       cluster {";
