@@ -37,7 +37,6 @@ use raftq_nemesis::Hosted;
 use raftq_nemesis::allowed_faults::{check_reversible, foreign_reach};
 use raftq_nemesis::discovered::Found;
 use raftq_nemesis::foreign::logs::NodeLogs;
-use raftq_nemesis::host::Host;
 use raftq_nemesis::permission::FaultFlags;
 use raftq_results::directory::is_free;
 use raftq_results::gap;
@@ -336,8 +335,7 @@ fn perform(
     let (mut table, inputs) = first_table(args, &asked)?;
     let baseline =
         Baseline::record(args, found.as_ref(), &mut table).map_err(|e| super::failed(&e))?;
-    let baseline =
-        baseline.admit(args, &mut table, found.as_deref()).map_err(|e| super::failed(&e))?;
+    let baseline = baseline.admit(args, &mut table).map_err(|e| super::failed(&e))?;
     let own = baseline.own;
     let fit = |compiled| other_hosts::fit_loaded(compiled, own, found.as_deref());
     let failovers = args.watch_failovers(&table).map_err(|e| super::failed(&e))?;
@@ -348,10 +346,7 @@ fn perform(
     let session = open(args, &inputs, &table, found.as_ref())?;
     let allows = args.target.allows;
     let foreign = Arc::new(fleet.as_ref().map(Fleet::foreign).unwrap_or_default());
-    let host = Host::running(Arc::clone(&foreign), found.clone(), allows, &table.faults)
-        .able_to_start(&table.nodes)
-        .with_steady_state(baseline.state.clone());
-    let host = if args.local_clients { host.unguarded() } else { host };
+    let host = baseline.host(args, Arc::clone(&foreign), &table);
     let reach = allows.permission().map_or(Reach::Nothing, |_| foreign_reach(&table.nodes));
     let host = Some(Hosted { host: Arc::new(host), reach });
     let attach = |table: Arc<Table>, options: &Options<'_>| match &fleet {

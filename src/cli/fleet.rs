@@ -287,6 +287,10 @@ pub(super) fn set_up(command: &SetupCommand) -> ExitCode {
             let program = program.clone().or_else(|| std::env::current_exe().ok());
             let agent = setup::Agent { program: &program.unwrap_or_default(), allowed };
             let hosts = hosts.of(&access.prefix);
+            match setup::restart(&hosts, &access.prefix, &say) {
+                Ok(false) => {}
+                restarted => return ended("fleet", restarted.map(drop)),
+            }
             setup::up(&hosts, access, agent, &say).map(|access| {
                 let is_demo = allowed.programs() && setup::has_room_for_demo(&hosts);
                 let command = if is_demo { "raftq demo" } else { "sudo raftq --rules FILE" };

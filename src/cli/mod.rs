@@ -30,12 +30,15 @@ mod watch;
 mod welcome;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
-use log::LevelFilter;
+use env_logger::Env;
+use log::{Level, LevelFilter};
 use raftq_attach::guardian;
+use raftq_common::text::on_terminal;
 use raftq_control::status;
 use raftq_results::commands;
 use raftq_results::outcome::BAD_INPUT;
 use raftq_results::ownership;
+use std::io::Write as _;
 use std::io::{self, IsTerminal};
 use std::process::ExitCode;
 
@@ -139,7 +142,15 @@ pub fn command() -> clap::Command {
 /// The command's entry.
 #[must_use]
 pub fn main() -> ExitCode {
-    env_logger::Builder::from_env(env_logger::Env::default().default_filter_or("warn"))
+    let mut logger = env_logger::Builder::from_env(Env::default().default_filter_or("warn"));
+    if std::env::var_os("RUST_LOG").is_none() {
+        // These lines are for users, like all others.
+        logger.format(|out, record| {
+            let level = if record.level() == Level::Warn { "warning: " } else { "" };
+            writeln!(out, "raftq: {level}{}", on_terminal(&record.args().to_string(), false))
+        });
+    }
+    logger
         .format_timestamp_millis()
         // At lower levels the HTTP library logs whole requests, with the secrets in them.
         .filter_module("ureq", LevelFilter::Warn)

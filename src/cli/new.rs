@@ -7,10 +7,12 @@ use super::running::DeploymentArgs;
 use raftq_common::Error;
 use raftq_common::text::shown;
 use raftq_control::status;
+use raftq_core::rules::locator::Deployment;
 use raftq_core::rules::{Inputs, Source};
 use raftq_discover::names::Names;
 use raftq_discover::survey::{self, Seen};
 use raftq_harness::adapter::Adapter;
+use raftq_nemesis::discovered::Found;
 use raftq_nemesis::discovered::restarts::{ChosenBy, harm};
 use raftq_nemesis::discovered::target::Target;
 use raftq_nemesis::foreign::Foreign;
@@ -33,6 +35,9 @@ rules:
 ";
 const UNLESS_TLS: &str =
     "  # Unless the peers use TLS, this checks Raft's invariants:\n  # protocol:";
+const ABOUT_KILL: &str = "rules:
+  # In a running cluster, `kill` needs containers, pods or units. Otherwise write `pause`.
+";
 const SCENARIO: &str = include_str!("new/scenario.yaml");
 
 /// A system that needs so long to recover does not notice a short cut.
@@ -81,6 +86,9 @@ enum FileKind {
         adapter: Option<String>,
         #[command(flatten)]
         deployment: DeploymentArgs,
+        /// The nodes are on the hosts of this fleet: its URL, or `kubernetes`
+        #[arg(long, value_name = "URL")]
+        fleet: Option<String>,
     },
     /// An experiment
     Scenario {
@@ -108,10 +116,11 @@ enum FileKind {
 pub(super) fn run(args: &NewArgs) -> ExitCode {
     let (file, text) = match &args.what {
         FileKind::Rules { file, .. } if file.exists() => (file, String::new()),
-        FileKind::Rules { file, attach, adapter, deployment }
+        FileKind::Rules { file, attach, adapter, deployment, fleet }
             if deployment.target(attach, false).is_named() =>
         {
-            match for_deployment(adapter.as_deref(), &deployment.target(attach, false)) {
+            let target = deployment.target(attach, fleet.is_some());
+            match for_deployment(adapter.as_deref(), &target) {
                 Ok(text) => (file, text),
                 Err(error) => return super::failed(&error),
             }
@@ -126,14 +135,18 @@ pub(super) fn run(args: &NewArgs) -> ExitCode {
             };
             (file, for_this_host(Some(seen)))
         }
-        FileKind::Rules { file, attach, adapter: Some(adapter), .. } => {
-            match for_cluster(adapter, &Target { urls: attach.clone(), ..Target::default() }) {
-                Ok(text) => (file, with_options(&text, adapter, attach)),
+        FileKind::Rules { file, attach, adapter: Some(adapter), deployment, fleet } => {
+            let urls = attach.iter().flat_map(|url| ["--attach", url]);
+            let options: Vec<_> = ["--adapter", adapter].into_iter().chain(urls).collect();
+            match for_cluster(adapter, &deployment.target(attach, fleet.is_some())) {
+                Ok(text) => (file, with_options(&text, &options)),
                 Err(error) => return super::failed(&error),
             }
         }
         FileKind::Scenario { file, adapter } => match (choose(adapter.as_deref()), adapter) {
-            (None, Some(adapter)) => (file, with_adapter(adapter)),
+            (None, Some(adapter)) => {
+                (file, with_adapter(adapter).replacen("rules:\n", ABOUT_KILL, 1))
+            }
             (seen, _) => (file, scenario_for_this_host(seen.as_ref())),
         },
         FileKind::Adapter { file, client } => (file, client.adapter()),
@@ -142,6 +155,10 @@ pub(super) fn run(args: &NewArgs) -> ExitCode {
             Ok(text) => (&args.file, text),
             Err(error) => return super::failed(&error),
         },
+    };
+    let text = match &args.what {
+        FileKind::Rules { fleet: Some(fleet), .. } => with_options(&text, &["--fleet", fleet]),
+        _ => text,
     };
     let name = file.display().to_string();
     ownership::expect_file(file);
@@ -208,10 +225,31 @@ fn for_this_host(seen: Option<Seen>) -> String {
 
 fn for_cluster(adapter: &str, target: &Target) -> Result<String, Error> {
     let adapter = Adapter::load(adapter).map_err(|e| Error::input(e.to_string()))?;
-    let found = match target.find(&adapter, &Names::new(false)) {
+    let found = match target.find(&adapter, &Names::new(target.is_remote)) {
         Ok(found) => found,
-        Err(e) => return Ok(with_cluster(&super::connect::section(target, &adapter, e)?, false)),
+        Err(error) => {
+            let unasked =
+                || Ok(with_cluster(&super::connect::section(target, &adapter, error)?, false));
+            return through_kubectl(&adapter, target).map_or_else(unasked, Ok);
+        }
     };
+    Ok(for_found(&adapter, &found))
+}
+
+/// The rules for pods that this host reaches only through forwarded ports.
+fn through_kubectl(adapter: &Adapter, target: &Target) -> Option<String> {
+    let are_pods =
+        target.deployment.as_ref().is_some_and(|it| !matches!(it, Deployment::Compose(_)));
+    let remote =
+        (are_pods && !target.is_remote).then(|| Target { is_remote: true, ..target.clone() })?;
+    let found = remote.find(adapter, &Names::new(true)).ok()?;
+    status::put(
+        "raftq: this host does not reach the pods, so the rules need `raftq fleet up --kubernetes`\n",
+    );
+    Some(with_options(&for_found(adapter, &found), &["--fleet", "kubernetes"]))
+}
+
+fn for_found(adapter: &Adapter, found: &Found) -> String {
     let of_program = found.nodes().and_then(|all| survey::adapter_of_node(all.first()?));
     let is_asked = of_program == Some(adapter.name()) && found.await_status().is_ok();
     let mut cluster = found.lasting_cluster();
@@ -219,7 +257,7 @@ fn for_cluster(adapter: &str, target: &Target) -> Result<String, Error> {
     if is_asked && adapter.name() != "etcd" {
         cluster = cluster.replace("  protocol:", UNLESS_TLS).replace("  group:", "  # group:");
     }
-    Ok(with_cluster(&cluster, is_asked))
+    with_cluster(&cluster, is_asked)
 }
 
 /// The rules for the containers or pods that the command line names.
@@ -231,10 +269,9 @@ fn for_deployment(adapter: Option<&str>, target: &Target) -> Result<String, Erro
     }
 }
 
-/// Adds the options by which the nodes are asked to the command in the file's first lines.
-fn with_options(rules: &str, adapter: &str, urls: &[String]) -> String {
-    let options = urls.iter().flat_map(|url| ["--attach", url]);
-    let words: Vec<_> = ["--adapter", adapter].into_iter().chain(options).map(quoted).collect();
+/// Adds options to the command in the file's first lines.
+fn with_options(rules: &str, options: &[&str]) -> String {
+    let words: Vec<_> = options.iter().map(|it| quoted(it)).collect();
     rules.replace("--rules THIS_FILE", &format!("--rules THIS_FILE {}", shown(&words.join(" "))))
 }
 

@@ -84,7 +84,7 @@ impl Episodes {
         Self {
             sessions: replicas::local(cluster.adapter(), &loads::sessions(cluster)),
             cluster: Arc::clone(cluster),
-            steady: run.running.as_ref().and_then(|it| it.steady.clone()),
+            steady: run.running.as_ref().and_then(|it| it.user.steady.clone()),
             successes,
             gate,
             compares_replicas: !run.scenario.limits_outages()

@@ -102,7 +102,10 @@ pub(crate) fn finish(undo: &Undo) -> Result<Option<String>> {
     }
     let rule = format!("rule {:?}", undo.rule);
     done.context(|| rule.clone())?;
-    let ran = undo.words.as_ref().map(|words| format!("ran `undo` of {rule}: {words:?}"));
+    let ran = undo.words.as_ref().map(|words| match &words[..] {
+        [_, command, _] if undo.inherits && command == "remove-keys" => "removed its keys".into(),
+        _ => format!("ran `undo` of {rule}: {words:?}"),
+    });
     Ok(ran.or_else(|| (killed > 0).then(|| format!("killed the command of {rule}"))))
 }
 

@@ -217,7 +217,7 @@ impl Space {
         }
         let adapter = load(self.setups[0]["cluster"]["adapter"].as_str().unwrap_or_default())?;
         let running = Running::inspect(wanted, &adapter)?;
-        running.refuse_degraded("a hunt")?;
+        running.user.refuse_degraded("a hunt")?;
         for setup in &mut self.setups {
             setup["require_steady_state"] = true.into();
             setup["cluster"]["nodes"] = running.found.node_names().len().into();

@@ -26,8 +26,8 @@ pub(super) fn check(table: &Table, hosted: Option<(&Host, Reach)>) -> Result<(),
     {
         check_reversible(table, table.members(), (foreign, host.found.as_deref()), host.allows)?;
     }
-    if let Some(Host { steady: Some(steady), allows, .. }) = host {
-        steady.admit(table, *allows)?;
+    if let Some(Host { user: Some(user), .. }) = host {
+        user.admit(table)?;
     }
     let awaits_disk = table.rules.iter().any(|it| it.on.is_some_and(|on| on.event == DiskHeld))
         || table.steps.all.iter().any(|it| matches!(it.wait, Some(Wait::Event(_, DiskHeld))));

@@ -1,81 +1,79 @@
-//! What raftq does when a user's cluster stops committing. `control/stop/` watches for that.
+//! The guard of a user's cluster. Every table passes it, whichever command has read the rules, and
+//! whenever they are loaded.
 
-use super::host::Host;
+use super::discovered::Found;
 use super::permission::FaultFlags;
-use super::steady::ReportedCommits;
+use super::pods::Pods;
+use super::steady::{SteadyState, Unasked};
 use raftq_common::Error;
-use raftq_common::time::Nanos;
 use raftq_core::rules::Table;
-use raftq_core::wire::Protocol;
-use raftq_harness::adapter::{self, Adapter, FAILOVER_WITHIN};
+use raftq_core::rules::table::Node;
+use std::sync::{Arc, OnceLock};
 
-/// The settings of the stop condition.
-#[derive(Clone, Copy, Debug)]
-pub struct Guard {
-    /// The longest time without a commit.
-    pub limit: Nanos,
-    /// Whether the user has accepted an outage.
-    pub accepts_outage: bool,
-    /// Whether the user has asked for it by setting the limit.
-    pub is_asked_for: bool,
+/// A cluster that raftq did not start, as it was before the first fault.
+#[derive(Debug)]
+pub struct UserCluster {
+    /// Its nodes, if they are asked.
+    pub found: Option<Arc<Found>>,
+    /// Their state, if they report one.
+    pub steady: Option<Arc<SteadyState>>,
+    /// Their pods.
+    pub pods: Pods,
+    /// What the user allows there.
+    pub allows: FaultFlags,
+    /// Without `steady`, what this host has shown when a table first needed that.
+    unasked: OnceLock<Unasked>,
 }
 
-impl Guard {
-    /// Without an adapter, the limit is that of the shipped one for the protocol.
+impl UserCluster {
+    /// Looks at the cluster. Nothing is written to it.
+    pub fn record(
+        found: Option<&Arc<Found>>,
+        nodes: &[Node],
+        allows: FaultFlags,
+    ) -> Result<Self, Error> {
+        let steady = found.map(SteadyState::record).transpose()?.flatten();
+        Ok(Self { steady, pods: Pods::look(nodes), ..Self::unrecorded(found, allows) })
+    }
+
+    /// A cluster whose state is of no interest, since it gets no fault.
     #[must_use]
-    pub fn new(allows: FaultFlags, adapter: Option<&Adapter>, protocol: Option<Protocol>) -> Self {
-        let of_protocol = || {
-            let name =
-                adapter::shipped().find(|name| protocol.is_some_and(|it| it.name == *name))?;
-            Some(Adapter::load(name).ok()?.failover_within())
-        };
-        let usual = || adapter.map(Adapter::failover_within).or_else(of_protocol);
-        let limit =
-            allows.failover_within().unwrap_or_else(|| usual().unwrap_or(FAILOVER_WITHIN).into());
-        Self {
-            limit,
-            accepts_outage: allows.allows_degraded(),
-            is_asked_for: allows.failover_within().is_some(),
+    pub fn unrecorded(found: Option<&Arc<Found>>, allows: FaultFlags) -> Self {
+        let (steady, pods, unasked) = Default::default();
+        Self { found: found.cloned(), steady, pods, allows, unasked }
+    }
+
+    /// Refuses rules that may take the majority from a degraded cluster, or make the kubelet remove
+    /// a member, unless the user has accepted that.
+    pub fn admit(&self, table: &Table) -> Result<(), Error> {
+        if let Some(steady) = &self.steady {
+            steady.admit(table, self.allows)?;
+        }
+        if let Some(unasked) = self.unasked(table) {
+            unasked.admit(table, self.allows)?;
+        }
+        self.pods.admit(table, self.allows)
+    }
+
+    /// Refuses to do `what` to a degraded cluster.
+    pub fn refuse_degraded(&self, what: &str) -> Result<(), Error> {
+        let nodes = self.found.as_ref().and_then(|it| it.nodes()).unwrap_or_default();
+        match &self.steady {
+            Some(steady) => steady.refuse_degraded(what, self.allows),
+            None => Unasked::look(nodes, 0).refuse_degraded(what, self.allows),
         }
     }
 
-    /// Whether the faults of a table may be ended early at all.
+    /// What the user has to know before the first fault of a table.
     #[must_use]
-    pub const fn applies(self, table: &Table) -> bool {
-        table.requires_steady_state || self.is_asked_for
+    pub fn warnings(&self, table: &Table) -> Vec<String> {
+        let unasked = self.unasked(table).map(|it| it.warnings(table, self.found.as_deref()));
+        self.steady.iter().flat_map(|it| it.warnings()).chain(unasked.unwrap_or_default()).collect()
     }
 
-    /// Whether the faults of a table end when the cluster stops committing.
-    #[must_use]
-    pub const fn stops(self, table: &Table) -> bool {
-        self.applies(table) && !self.accepts_outage
-    }
-}
-
-impl Host {
-    /// The stop condition, if the cluster is the user's.
-    #[must_use]
-    pub fn guard(&self, table: &Table) -> Option<Guard> {
-        let adapter = self.found.as_ref().map(|it| it.adapter());
-        self.is_guarded.then(|| Guard::new(self.allows, adapter, table.protocol))
-    }
-
-    /// Begins to ask the nodes whether they commit, if the stop condition of a table needs that.
-    pub(super) fn prepare_guard(&self, table: &Table) -> Result<(), Error> {
-        let applies = || self.guard(table).is_some_and(|it| it.applies(table));
-        self.steady.as_ref().filter(|_| applies()).map_or(Ok(()), |it| it.ask_for_quorum())
-    }
-
-    /// What the nodes show of commits, if they are asked.
-    #[must_use]
-    pub fn commits(&self) -> Option<ReportedCommits> {
-        let simulated = || self.simulated.as_ref()?.commits();
-        self.steady.as_ref().map(|it| it.commits()).or_else(simulated)
-    }
-
-    /// What is wrong with the voters now, as far as they are asked.
-    #[must_use]
-    pub fn failed_voters(&self) -> Option<String> {
-        self.steady.as_ref()?.failed_voters()
+    fn unasked(&self, table: &Table) -> Option<&Unasked> {
+        let has_containers = table.nodes.iter().any(|it| it.container().is_some());
+        (self.steady.is_none() && (table.requires_steady_state || has_containers))
+            .then(|| self.unasked.get_or_init(|| Unasked::look(table.members(), table.learners)))
     }
 }

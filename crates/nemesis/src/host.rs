@@ -11,6 +11,7 @@ use super::cluster_host;
 use super::discovered::Found;
 pub use super::discovered::RoleReport;
 use super::foreign::{Acted, Foreign, NOT_ALLOWED, is_started_by_client};
+use super::guard::UserCluster;
 use super::healer::{Healer, HealerThread};
 use super::permission::FaultFlags;
 use super::steady::{ReportedCommits, SteadyState};
@@ -94,10 +95,8 @@ pub struct Host {
     pub judge: OnceLock<Arc<dyn Judge>>,
     /// Knows the leader, if the cluster was found by asking it.
     pub(super) found: Option<Arc<Found>>,
-    /// Its state before the first fault, if its nodes report a status.
-    pub(super) steady: Option<Arc<SteadyState>>,
-    /// Whether raftq watches that it commits.
-    pub(super) is_guarded: bool,
+    /// The guard, if the cluster is the user's.
+    pub(super) user: Option<Arc<UserCluster>>,
     /// The nodes, if raftq did not start them.
     pub(super) foreign: Option<Arc<Foreign>>,
     pub(super) allows: FaultFlags,
@@ -109,29 +108,24 @@ pub struct Host {
 }
 
 impl Host {
-    /// A cluster that runs already, for rules with these faults.
+    /// A user's cluster, for rules with these faults.
     #[must_use]
-    pub fn running(
+    pub fn running(foreign: Arc<Foreign>, user: &Arc<UserCluster>, faults: &[Fault]) -> Self {
+        let unguarded = Self::unguarded(foreign, user.found.clone(), user.allows, faults);
+        Self { user: Some(Arc::clone(user)), ..unguarded }
+    }
+
+    /// The nodes of a user's test, which starts and ends them as it likes, or those of an agent,
+    /// whose controller guards them.
+    #[must_use]
+    pub fn unguarded(
         foreign: Arc<Foreign>,
         found: Option<Arc<Found>>,
         allows: FaultFlags,
         faults: &[Fault],
     ) -> Self {
         let needs_helpers = foreign.is_local() && faults.iter().any(|fault| fault.host.is_some());
-        Self {
-            foreign: Some(foreign),
-            found,
-            allows,
-            needs_helpers,
-            is_guarded: true,
-            ..Self::default()
-        }
-    }
-
-    /// The same for the nodes of a user's test, which starts and ends them as it likes.
-    #[must_use]
-    pub fn unguarded(self) -> Self {
-        Self { is_guarded: false, ..self }
+        Self { foreign: Some(foreign), found, allows, needs_helpers, ..Self::default() }
     }
 
     /// The bytes that the fullest of so many nodes can still store, as their agents report them.
@@ -148,16 +142,15 @@ impl Host {
         self
     }
 
-    /// The same, with the state that it has to return to.
-    #[must_use]
-    pub fn with_steady_state(self, steady: Option<Arc<SteadyState>>) -> Self {
-        Self { steady, ..self }
+    /// The state that a user's cluster has to return to, if its nodes report a status.
+    pub(super) fn steady(&self) -> Option<&SteadyState> {
+        self.user.as_ref()?.steady.as_deref()
     }
 
     /// Whether a member is not as it was before the first fault, and is not `optional`.
     pub(super) fn is_unsteady(&self, optional: NodeBits) -> bool {
         self.simulated.as_ref().is_some_and(|it| it.is_unsteady())
-            || self.steady.as_ref().is_some_and(|it| it.losses(Duration::ZERO, optional).is_some())
+            || self.steady().is_some_and(|it| it.losses(Duration::ZERO, optional).is_some())
     }
 
     /// The same in an experiment, which records all changes of the nodes' processes.
@@ -179,8 +172,7 @@ impl Host {
     ) -> std::io::Result<Self> {
         let calls = judge.is_some().then(Calls::new).transpose()?.map(Arc::new);
         let judge = judge.map(OnceLock::from).unwrap_or_default();
-        let is_guarded = nodes.commits().is_some();
-        Ok(Self { calls, judge, allows, is_guarded, simulated: Some(nodes), ..Self::default() })
+        Ok(Self { calls, judge, allows, simulated: Some(nodes), ..Self::default() })
     }
 
     /// Begins to wait until all members are back. `None` if raftq does not drive the clients.
@@ -223,7 +215,8 @@ impl Host {
     /// What each node has reported last, for another thread. `None` if the nodes are not asked.
     #[must_use]
     pub fn views(&self) -> Option<Views> {
-        let (reported, steady) = (self.reported()?, self.steady.clone());
+        let reported = self.reported()?;
+        let steady = self.user.as_ref().and_then(|it| it.steady.clone());
         // A server that was removed may go on reporting its leader.
         let is_out = move |node| steady.as_ref().is_some_and(|it| it.has_lost_vote(node));
         Some(Box::new(

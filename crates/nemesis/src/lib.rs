@@ -1,7 +1,7 @@
 //! The nemesis: does to the cluster what the controller has decided, and finds out who leads.
 //!
-//! `allowed_faults.rs` refuses rules that need more than raftq may do. The threads of `worker.rs`
-//! do the jobs, through `host.rs`.
+//! `allowed_faults.rs` refuses rules that need more than raftq may do, and `guard.rs` those that a
+//! user's cluster cannot afford. The threads of `worker.rs` do the jobs, through `host.rs`.
 
 #![cfg_attr(not(test), warn(clippy::cast_possible_truncation))]
 
@@ -18,6 +18,7 @@ pub mod permission;
 pub mod pods;
 pub mod preview;
 pub mod steady;
+pub mod stop;
 mod worker;
 
 use healer::Healer;
@@ -88,7 +89,7 @@ impl<'a> Nemesis<'a> {
             ));
         }
         allowed_faults::check(table, self.hosted.map(|it| (&*it.host, it.reach)))?;
-        self.host().map_or(Ok(()), |host| host.prepare_guard(table))?;
+        self.host().map_or(Ok(()), |host| host.prepare_stop(table))?;
         if let Some(hosted) = self.hosted.filter(|it| it.reach != Reach::Nothing)
             && !table.faults.is_empty()
             && self.worker.is_none()

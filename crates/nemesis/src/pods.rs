@@ -29,8 +29,7 @@ struct Pod {
 
 impl Pods {
     /// Reads those of the nodes that raftq has found through the API of Kubernetes.
-    #[must_use]
-    pub fn look(nodes: &[Node]) -> Self {
+    pub(super) fn look(nodes: &[Node]) -> Self {
         let has_api = pinned::has_context() || kubernetes::is_inside();
         Self(
             nodes
@@ -43,7 +42,7 @@ impl Pods {
     }
 
     /// Refuses a table whose faults may make the kubelet take a member out of the cluster.
-    pub fn admit(&self, table: &Table, allows: FaultFlags) -> Result<(), Error> {
+    pub(super) fn admit(&self, table: &Table, allows: FaultFlags) -> Result<(), Error> {
         let is_felt = table.rules.iter().any(may_cut) || !table.faults.is_empty();
         let pod = self.0.iter().find(|it| it.leaves && is_felt && !allows.is_disposable());
         pod.map_or(Ok(()), |pod| {

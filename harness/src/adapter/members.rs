@@ -199,7 +199,8 @@ fn member_of(
         resolved.map_or_else(|| at.address(), |address| Ok((address, port).into()))
     };
     let at = parse(peer)?;
-    let (peer, mut other_peers) = (address(&at)?, Vec::new());
+    let peer = address(&at).context(|| format!("the member {} was not found", excerpt(&name)))?;
+    let mut other_peers = Vec::new();
     for other in peers.iter().skip(1) {
         let other = parse(other)?;
         // A name that only the nodes know, or their own `localhost`, gives no address.

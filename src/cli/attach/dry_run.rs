@@ -31,17 +31,14 @@ fn preview(
     let allows = args.target.allows;
     let probe = args.probe.over(table.probe.as_ref(), allows.permission().is_some())?;
     let preview = Preview {
-        found,
-        steady: baseline.state.as_deref(),
-        pods: &baseline.pods,
-        allows,
+        cluster: &baseline.cluster,
         table: Some(table),
         faults: rules::matrix(table),
         writes: None,
         max_downtime: probe.and_then(|it| it.max_downtime),
     };
     status::print(&preview.to_string());
-    for warning in baseline.admit(args, table, found)?.warnings {
+    for warning in baseline.admit(args, table)?.warnings {
         status::put(&format!("raftq: warning: {warning}\n"));
     }
     let reach = allows.permission().map_or(Reach::Nothing, |_| foreign_reach(&table.nodes));

@@ -12,8 +12,10 @@ use raftq_core::rules::Table;
 use raftq_fleet::controller::Fleet;
 use raftq_kernel::process::signals::{SignalPhase, SignalRequest, Signals};
 use raftq_nemesis::discovered::Found;
-use raftq_nemesis::pods::{self, Pods};
-use raftq_nemesis::steady::{SteadyState, Unasked};
+use raftq_nemesis::foreign::Foreign;
+use raftq_nemesis::guard::UserCluster;
+use raftq_nemesis::host::Host;
+use raftq_nemesis::pods;
 use raftq_results::gap::Missing;
 use raftq_results::outcome::Outcome;
 use std::sync::Arc;
@@ -23,11 +25,9 @@ const SAMPLED_WITHIN: Duration = Duration::from_secs(1);
 const STEP: Duration = Duration::from_millis(20);
 
 /// The cluster before the first fault.
-#[derive(Default)]
 pub(super) struct Baseline {
-    pub(super) state: Option<Arc<SteadyState>>,
+    pub(super) cluster: Arc<UserCluster>,
     pub(super) warnings: Vec<String>,
-    pub(super) pods: Pods,
     /// The only node of this host, if the others are on other hosts without a fleet.
     pub(super) own: Option<NodeId>,
     ends_nodes: bool,
@@ -42,40 +42,44 @@ impl Baseline {
         table: &mut Table,
     ) -> Result<Self, Error> {
         // The tests of `raftq exec` start and end their nodes as they like.
-        if args.local_clients {
-            return Ok(Self::default());
-        }
-        let state = found.map(SteadyState::record).transpose()?.flatten();
-        if let Some(state) = &state {
+        let (is_test, allows) = (args.local_clients, args.target.allows);
+        let cluster = if is_test {
+            UserCluster::unrecorded(found, allows)
+        } else {
+            UserCluster::record(found, table.members(), allows)?
+        };
+        if let Some(state) = &cluster.steady {
             state.describe(table);
             table.optional_nodes |= if args.cut.is_some() { state.down() } else { 0 };
         }
         Ok(Self {
-            warnings: state.iter().flat_map(|it| it.warnings()).collect(),
-            state,
-            pods: Pods::look(table.members()),
-            own: (!args.fleet.is_given()).then(|| one_host::own_node(table)).flatten(),
+            cluster: Arc::new(cluster),
+            warnings: Vec::new(),
+            own: (!is_test && !args.fleet.is_given()).then(|| one_host::own_node(table)).flatten(),
             ends_nodes: pods::ends_nodes(table),
             optional: table.optional_nodes,
         })
     }
 
     /// Fails if the rules of a table must not be applied to this cluster, or cannot be from here.
-    pub(super) fn admit(
-        mut self,
-        args: &AttachArgs,
-        table: &mut Table,
-        found: Option<&Found>,
-    ) -> Result<Self, Error> {
-        let allows = args.target.allows;
-        match &self.state {
-            Some(state) => state.admit(table, allows)?,
-            None if args.local_clients => {}
-            None => self.warnings = Unasked::admit(table, found, allows)?,
+    pub(super) fn admit(mut self, args: &AttachArgs, table: &mut Table) -> Result<Self, Error> {
+        if !args.local_clients {
+            self.cluster.admit(table)?;
+            self.warnings = self.cluster.warnings(table);
         }
         self.warnings.extend(self.own.and(table.protocol).map(|_| other_hosts::UNCHECKED.into()));
-        other_hosts::fit(table, self.own, found)?;
-        self.pods.admit(table, allows).map(|()| self)
+        other_hosts::fit(table, self.own, self.cluster.found.as_deref()).map(|()| self)
+    }
+
+    /// What asks the nodes, and acts on them.
+    pub(super) fn host(&self, args: &AttachArgs, foreign: Arc<Foreign>, table: &Table) -> Host {
+        let UserCluster { found, allows, .. } = &*self.cluster;
+        let host = if args.local_clients {
+            Host::unguarded(foreign, found.clone(), *allows, &table.faults)
+        } else {
+            Host::running(foreign, &self.cluster, &table.faults)
+        };
+        host.able_to_start(&table.nodes)
     }
 
     /// Completes the outcome after the faults. It gets a gap unless the cluster returns to that state.
@@ -96,8 +100,8 @@ impl Baseline {
         if let Some(fleet) = fleet {
             fleet.collect(outcome);
         }
-        outcome.warnings.extend(self.pods.restarts(self.ends_nodes));
-        if self.state.is_none() && watch.is_none() {
+        outcome.warnings.extend(self.cluster.pods.restarts(self.ends_nodes));
+        if self.cluster.steady.is_none() && watch.is_none() {
             return;
         }
         let (signals, mut has_given_up) = (Signals::block(), false);
@@ -107,7 +111,7 @@ impl Baseline {
             has_given_up
         };
         let say = |line: &str| status::put(&format!("raftq: {line}\n"));
-        if let Some(state) = &self.state {
+        if let Some(state) = &self.cluster.steady {
             let times = (state.limit(faults, outcome.interrupted), outcome.seconds);
             outcome.gaps.extend(state.await_return(times, self.optional, say, &mut gives_up));
         }

@@ -76,6 +76,13 @@ fn a_fleet_is_set_up_used_and_removed() {
     assert!(!said.contains("warning") && !said.contains("demo"), "too few hosts for it: {said}");
     let url = said.split_whitespace().next_back().expect("the server");
     assert!(up("10.77.0.1").expect_err("once").contains("is up already"));
+    let kill = "cd /var/lib/raftq-fleet-raftq; pid=$(cat raftq.pid); kill -KILL $pid
+        while [ -e /proc/$pid/exe ]; do sleep 0.1; done";
+    assert!(
+        fleet.hosts[1].start("kill", &["sh", "-c", kill]).wait(LIMIT).expect("it ends").success()
+    );
+    let again = up("10.77.0.1,root@10.77.0.2").expect("the agent is started again");
+    assert!(again.matches("runs again").count() == 1 && again.contains("0.2: raftq"), "{again}");
     assert!(!fleet.hosts[0].list("/var/lib/raftq-fleet-raftq").contains(&"controller.key".into()));
     let (scenario, out) = (fleet.write("short.yaml", SHORT), fleet.file("out"));
     let run = ["run", &scenario, "--nodes=2", "--fleet", url, "--out", &out];

@@ -3,6 +3,7 @@
 //! several things.
 
 use super::{Lab, RAFTQ, Scratch, endless, sh, switch, until};
+use serde_json::json;
 use std::fs;
 
 fn up() -> Lab {
@@ -76,6 +77,84 @@ fn limits_act(lab: &Lab) {
     }
     let (code, result, said) = raftq.interrupt();
     assert_eq!(code, 0, "{said}\n{result:#}");
+}
+
+/// What raftq prints when it fails with this exit code.
+fn refusal(words: &str, code: u8) -> String {
+    let said = sh(&format!("{RAFTQ} {words} 2>&1 || echo \"exit code $?\""));
+    assert!(said.ends_with(&format!("exit code {code}")), "{said}");
+    said
+}
+
+/// The commands that raftq writes or suggests work on the laptop.
+fn suggestions_work(lab: &Lab) {
+    let file = lab.directory.path().join("new.yaml").display().to_string();
+    sh(&format!("{RAFTQ} new rules {file} --statefulset etcd"));
+    let text = fs::read_to_string(&file).expect("it is written");
+    let command = text.lines().find_map(|it| it.split_once("sudo raftq ")?.1.split("  ").next());
+    let said = sh(&format!("{RAFTQ} {} --dry-run", command.expect("its first lines have one")));
+    assert!(text.contains("[leader, rest]") && said.contains(": leader, healthy"), "{said}");
+
+    let cut = "cut etcd-0 --for 1s --statefulset etcd --fleet kubernetes --probe";
+    let said = refusal(&format!("{cut} http://etcd.default.svc.cluster.local:2379/version"), 5);
+    let forward = said.lines().find(|it| it.trim().starts_with("kubectl")).expect(&said);
+    let url = "http://127.0.0.1:18080/version";
+    sh(&format!(
+        "{forward} >/dev/null 2>&1 & trap \"kill $!\" EXIT
+         curl -sf --noproxy '*' --retry 30 --retry-delay 1 --retry-connrefused {url}
+         {RAFTQ} {cut} {url}"
+    ));
+}
+
+/// One pod gets a liveness probe and a hook that seems to leave, and then it is scaled away.
+fn dangers_are_named(lab: &Lab) {
+    let hook = ["sh", "-c", "echo etcdctl member remove"];
+    let container = json!({
+        "name": "etcd",
+        "livenessProbe": {
+            "httpGet": { "path": "/health", "port": 2379 },
+            "initialDelaySeconds": 10,
+            "periodSeconds": 1,
+            "failureThreshold": 2,
+        },
+        "lifecycle": { "preStop": { "exec": { "command": hook } } },
+    });
+    let template = json!({ "spec": { "containers": [container] } });
+    let only_last = json!({ "rollingUpdate": { "partition": 2 } });
+    let patch = json!({ "spec": { "template": template, "updateStrategy": only_last } });
+    sh(&format!(
+        "kubectl patch statefulset etcd -p '{patch}'
+         kubectl rollout status statefulset/etcd --timeout=120s"
+    ));
+    lab.await_health();
+    let cut = "cut etcd-2 --for 10m --statefulset etcd";
+    let said = refusal(&format!("{cut} {}", lab.fleet), 4);
+    assert!(said.contains("preStop") && said.contains("--disposable"), "{said}");
+    let raftq = lab.attach("{ name: slow, do: { delay: 1ms } }");
+    let rules = lab.file("cut.yaml", &format!("cluster: {}\nrules: [{{ do: cut }}]", lab.cluster));
+    let said = sh(&format!("{RAFTQ} rules load {rules} 2>&1 || true"));
+    assert!(said.contains("preStop"), "{said}");
+    assert_eq!(raftq.interrupt().0, 0);
+
+    let mut raftq = lab.start(&format!("{cut} --disposable"));
+    raftq.await_line("\"cut\" active");
+    let count = "kubectl get pod etcd-2 -o 'jsonpath={.status.containerStatuses[0].restartCount}'";
+    until("the restart", || sh(count) != "0");
+    let (_, _, said) = raftq.interrupt();
+    assert!(said.contains("default/etcd-2 was restarted"), "{said}");
+
+    sh(
+        "kubectl scale statefulset etcd --replicas=2; kubectl wait --for=delete pod/etcd-2 --timeout=120s",
+    );
+    let said = refusal("cut --statefulset etcd --fleet kubernetes", 5);
+    assert_eq!(said.matches("was not found").count(), 1, "{said}");
+}
+
+#[test]
+fn a_laptop_is_led_to_commands_that_work_and_warned_of_the_kubelet() {
+    let lab = up();
+    suggestions_work(&lab);
+    dangers_are_named(&lab);
 }
 
 #[test]

@@ -4,6 +4,7 @@
 mod adapters;
 mod damage;
 mod expiring;
+mod streams;
 
 use super::{CALL, until};
 use raftq_harness::adapter::{Adapter, Admin};
@@ -26,6 +27,7 @@ enum State {
     DiskNearlyFull,
     Expiring,
     LimitedAccounts,
+    FiveNodes,
 }
 
 /// Shrinks or grows the file system with the nodes' data, which belongs to the test's sandbox.
@@ -50,7 +52,11 @@ impl Case {
         fs::write(&path, adapters::of_user(system, state)).expect("a file");
         leave_free(2 << 30);
         let adapter = Adapter::load(&path.to_string_lossy()).unwrap_or_else(|e| panic!("{e}"));
-        let nodes = if state == State::Learner { 4 } else { 3 };
+        let nodes = match state {
+            State::Learner => 4,
+            State::FiveNodes => 5,
+            _ => 3,
+        };
         let options = Options { nodes, topology: Topology::Namespaces, directory };
         let cluster = Cluster::start(&adapter, &options).unwrap_or_else(|e| panic!("{e}"));
         let case = Self { system, state, cluster, home };
@@ -66,7 +72,7 @@ impl Case {
             }
             State::DiskNearlyFull => leave_free(9_000_000),
             State::Expiring => expiring::create(&case),
-            State::Healthy | State::Learner | State::LimitedAccounts => {}
+            State::Healthy | State::Learner | State::LimitedAccounts | State::FiveNodes => {}
         }
         case.write("ready", "1");
         case

@@ -3,7 +3,7 @@
 //! It sends one request at a time. The application is down from the start of a request until the
 //! next success, so a request that hangs counts until it has timed out.
 
-use super::request::{Caller, Failure, public_name};
+use super::request::{Caller, Failure, forwarding, public_name};
 use raftq_common::text::shown;
 use raftq_common::time::Nanos;
 use raftq_common::{Error, clock};
@@ -92,12 +92,15 @@ impl Prober {
     fn never_succeeded(&self) -> Error {
         let seen = lock(&self.seen);
         let why = seen.counts.last_error.clone().unwrap_or("no response".into());
+        let forwarding = forwarding(&self.probe.target);
         let hint = match self.probe.target {
             ProbeTarget::Url(_) if seen.is_redirected => {
                 "a redirect does not show that the application works; give a URL that responds \
                  with 2xx, or the command `curl -fsSL URL`"
             }
-            ProbeTarget::Url(_) => "start the application, or correct the URL",
+            ProbeTarget::Url(_) => {
+                forwarding.as_deref().unwrap_or("start the application, or correct the URL")
+            }
             ProbeTarget::Command(_) => {
                 "start the application, or correct the command; a URL begins with http://"
             }

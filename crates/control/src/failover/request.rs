@@ -6,8 +6,10 @@ use raftq_common::clock::Deadline;
 use raftq_common::process;
 use raftq_core::rules::ProbeTarget;
 use raftq_kernel::process::as_user::{Account, run_as};
+use raftq_results::commands::quoted;
 use raftq_results::ownership::calling_ids;
 use std::io::{self, Read};
+use std::net::ToSocketAddrs as _;
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
@@ -91,6 +93,25 @@ pub(super) fn public_name(target: &ProbeTarget) -> String {
             format!("`{}`", line.split_whitespace().next().filter(is_plain).unwrap_or("sh"))
         }
     }
+}
+
+/// How to reach the Service of Kubernetes in a probe's URL, if its name is unknown on this host.
+pub(super) fn forwarding(target: &ProbeTarget) -> Option<String> {
+    let ProbeTarget::Url(url) = target else { return None };
+    let url: Uri = url.parse().ok()?;
+    let (scheme, host) = (url.scheme_str()?, url.host()?);
+    let [service, namespace, "svc", ..] = host.split('.').collect::<Vec<_>>()[..] else {
+        return None;
+    };
+    let port = url.port_u16().unwrap_or(if scheme == "https" { 443 } else { 80 });
+    let [service, namespace] = [service, namespace].map(quoted);
+    (host, port).to_socket_addrs().is_err().then(|| {
+        format!(
+            "only pods reach a Service. Leave this running, and probe {scheme}://127.0.0.1:18080; it \
+             leads to one of its pods:\n         kubectl port-forward -n {namespace} \
+             service/{service} 18080:{port}"
+        )
+    })
 }
 
 /// A URL, which may be relative, without its login and without the part from one of `ends` on.

@@ -14,8 +14,8 @@ use raftq_controller::quorum::{Damage, cuts, disturbs};
 use raftq_core::packet::NodeId;
 use raftq_core::rules::table::ProcessAction;
 use raftq_datapath::monitor::counts::Tally;
-use raftq_nemesis::guard::Guard;
 use raftq_nemesis::host::Host;
+use raftq_nemesis::stop::StopSettings;
 use raftq_results::gap::{Gap, Missing};
 use waiting::Waiting;
 
@@ -32,7 +32,7 @@ const UNHEARD_MAX: Nanos = Nanos::from_secs(3);
 #[derive(Default)]
 pub(super) struct StopCondition {
     /// `None` if the cluster is raftq's own, or if this is an agent.
-    guard: Option<Guard>,
+    settings: Option<StopSettings>,
     progress: Progress,
     waiting: Waiting,
     /// Since when raftq has watched without a break.
@@ -51,8 +51,8 @@ pub(super) struct StopCondition {
 
 impl StopCondition {
     pub(super) fn new(cx: &Context<'_>) -> Self {
-        let host = host(cx).filter(|_| cx.run.controller.is_none());
-        Self { guard: host.and_then(|it| it.guard(&cx.attached.table)), ..Self::default() }
+        let settings = host(cx).and_then(|it| it.stop_settings(&cx.attached.table));
+        Self { settings, ..Self::default() }
     }
 
     /// Whether raftq would notice that the cluster has stopped committing.
@@ -68,7 +68,7 @@ impl StopCondition {
     /// Whether faults have to wait until the wire has shown the groups of the undisturbed cluster.
     pub(super) fn is_unwatched(&self, cx: &Context<'_>) -> bool {
         let table = &cx.attached.table;
-        self.guard.is_some_and(|it| it.stops(table))
+        self.settings.is_some_and(|it| it.stops(table))
             && cx.attached.tally().is_some()
             && cx.t() + cx.attached.lead < HEARTBEAT_MAX
             && (table.group.is_some() || !self.can_tell)
@@ -86,14 +86,15 @@ impl StopCondition {
         rules: &ActiveRules<'_>,
         now: Nanos,
     ) -> bool {
-        let Some(guard) = self.guard.filter(|_| now >= self.looked + EVERY && cx.has_started())
+        let Some(settings) =
+            self.settings.filter(|_| now >= self.looked + EVERY && cx.has_started())
         else {
             return false;
         };
         let looked = std::mem::replace(&mut self.looked, now);
         let last = self.last_commit(cx, now);
         let (table, damage) = (&cx.attached.table, damage(cx, rules));
-        let (stops, is_disturbed) = (guard.stops(table), damage.is_some());
+        let (stops, is_disturbed) = (settings.stops(table), damage.is_some());
         if stops
             && damage.is_some_and(|it| !it.leaves_quorum(&table.membership(), table.nodes.len()))
         {
@@ -101,7 +102,7 @@ impl StopCondition {
         }
         self.disturbed = if is_disturbed { now } else { self.disturbed };
         let downtime = cx.run.failovers.and_then(FailoverWatch::passed_max_downtime);
-        if let Some(limit) = downtime.filter(|_| is_disturbed && guard.applies(table)) {
+        if let Some(limit) = downtime.filter(|_| is_disturbed && settings.applies(table)) {
             let limit = limit.as_secs_f64();
             return stop(
                 cx,
@@ -113,22 +114,29 @@ impl StopCondition {
         self.is_outage_open = last.as_ref().is_some_and(|it| {
             stops && it.at + HEARTBEAT_MAX < self.disturbed && self.waiting.is_unbroken_since(it.at)
         });
-        let is_overdue = |it: &LastCommit| self.waiting.since(it.at, now) >= guard.limit;
+        let is_overdue = |it: &LastCommit| self.waiting.since(it.at, now) >= settings.limit;
         let Some(last) = last.filter(|it| (is_disturbed || self.is_outage_open) && is_overdue(it))
         else {
             return false;
         };
         if stops {
             let hint = "if its failover takes longer, raise --failover-within";
-            return stop(cx, is_disturbed, &format!("{}; {hint}", stall(cx, &last, guard.limit)));
+            return stop(
+                cx,
+                is_disturbed,
+                &format!("{}; {hint}", stall(cx, &last, settings.limit)),
+            );
         }
         if self.warned_after.replace(last.at) != Some(last.at) {
-            let hint = if guard.accepts_outage {
+            let hint = if settings.accepts_outage {
                 ""
             } else {
                 "; `require_steady_state: true` stops unintended outages"
             };
-            cx.warn(format!("the faults go on, although {}{hint}", stall(cx, &last, guard.limit)));
+            cx.warn(format!(
+                "the faults go on, although {}{hint}",
+                stall(cx, &last, settings.limit)
+            ));
         }
         false
     }

@@ -35,10 +35,10 @@ use raftq_nemesis::discovered::Found;
 use raftq_nemesis::discovered::restarts::{self, ChosenBy};
 use raftq_nemesis::discovered::target::Target;
 use raftq_nemesis::foreign::Foreign;
+use raftq_nemesis::guard::UserCluster;
 use raftq_nemesis::host::Host;
 use raftq_nemesis::permission::FaultFlags;
-use raftq_nemesis::pods::Pods;
-use raftq_nemesis::steady::{SteadyState, unanswered};
+use raftq_nemesis::steady::unanswered;
 use raftq_scenario::NODES_MAX;
 use std::path::Path;
 use std::sync::Arc;
@@ -62,11 +62,10 @@ pub struct Running {
     pub found: Arc<Found>,
     /// The adapter, without calls that concern more than the experiment's keys.
     pub adapter: Adapter,
-    /// Its state before the first fault, if its nodes report a status.
-    pub steady: Option<Arc<SteadyState>>,
+    /// Its state before the first fault, and its guard.
+    pub user: Arc<UserCluster>,
     /// What the user has to know of that state.
     pub warnings: Vec<String>,
-    pods: Pods,
     places: Vec<NodePlace>,
     hurry: Hurry,
 }
@@ -76,8 +75,10 @@ impl Running {
     pub fn inspect(wanted: &Wanted, adapter: &Adapter) -> Result<Self, Error> {
         adapter.check_variables()?;
         let running = Self::find(wanted, adapter)?;
-        let steady = SteadyState::record(&running.found)?;
-        let mut warnings: Vec<String> = steady
+        let nodes = running.found.nodes().unwrap_or_default();
+        let user = Arc::new(UserCluster::record(Some(&running.found), nodes, wanted.allows)?);
+        let mut warnings: Vec<String> = user
+            .steady
             .as_ref()
             .map_or_else(|| vec![unanswered(&running.found)], |it| it.warnings().collect());
         for quota in running.found.free_space() {
@@ -92,8 +93,7 @@ impl Running {
         if !wanted.target.is_remote {
             warnings.extend(wanted.budget.fit_to_disks(running.found.free_disk_space())?);
         }
-        let pods = Pods::look(running.found.nodes().unwrap_or_default());
-        Ok(Self { steady, warnings, pods, ..running })
+        Ok(Self { user, warnings, ..running })
     }
 
     /// Only finds the cluster.
@@ -106,13 +106,13 @@ impl Running {
             return Err(Error::input(format!("an experiment has at most {NODES_MAX} nodes")));
         }
         adapter.check_key_access(&places, &format!("{}unused/", keys::PREFIX))?;
+        let found = Arc::new(found);
         Ok(Self {
             wanted: wanted.clone(),
-            found: Arc::new(found),
+            user: Arc::new(UserCluster::unrecorded(Some(&found), wanted.allows)),
+            found,
             adapter,
-            steady: None,
             warnings: Vec::new(),
-            pods: Pods::default(),
             places,
             hurry: Hurry::default(),
         })
@@ -285,7 +285,6 @@ impl Running {
         (0..cluster.size())
             .filter(|i| self.down() >> i & 1 == 1)
             .for_each(|i| cluster.leave_out(i));
-        let host = Host::running(all, Some(Arc::clone(&self.found)), allows, &[]);
-        Ok((cluster, host.with_steady_state(self.steady.clone())))
+        Ok((cluster, Host::running(all, &self.user, &[])))
     }
 }

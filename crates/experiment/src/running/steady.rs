@@ -15,7 +15,6 @@ use raftq_core::rules::{Table, matrix};
 use raftq_harness::cluster::Cluster;
 use raftq_harness::system::Request;
 use raftq_nemesis::preview::Preview;
-use raftq_nemesis::steady::Unasked;
 use raftq_results::gap::Gap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,32 +32,19 @@ const FIRST_SUCCESS_MAX: Duration = Duration::from_secs(10);
 impl Running {
     /// The nodes of which nothing is expected, since they were down before the first fault.
     pub(super) fn down(&self) -> NodeBits {
-        self.steady.as_ref().map_or(0, |it| it.down())
+        self.user.steady.as_ref().map_or(0, |it| it.down())
     }
 
     /// Notes in a table who votes, and who may be silent.
     pub(crate) fn describe(&self, table: &mut Table) {
-        self.steady.iter().for_each(|it| it.describe(table));
+        self.user.steady.iter().for_each(|it| it.describe(table));
         table.optional_nodes |= self.down();
     }
 
-    /// Refuses rules that may take the majority from a degraded cluster, if they must not.
+    /// Refuses rules that the cluster cannot afford.
     pub(crate) fn admit(&self, mut table: Table) -> Result<(), Error> {
         self.describe(&mut table);
-        self.pods.admit(&table, self.wanted.allows)?;
-        match &self.steady {
-            Some(steady) => steady.admit(&table, self.wanted.allows),
-            None => Unasked::admit(&table, None, self.wanted.allows).map(drop),
-        }
-    }
-
-    /// Refuses to do `what` to a degraded cluster.
-    pub fn refuse_degraded(&self, what: &str) -> Result<(), Error> {
-        let (nodes, allows) = (self.found.nodes().unwrap_or_default(), self.wanted.allows);
-        match &self.steady {
-            Some(steady) => steady.refuse_degraded(what, allows),
-            None => Unasked::look(nodes, 0).refuse_degraded(what, allows),
-        }
+        self.user.admit(&table)
     }
 
     /// What `--dry-run` prints. Without a `table`, it is for a hunt.
@@ -70,10 +56,7 @@ impl Running {
         max_downtime: Option<Nanos>,
     ) -> String {
         let preview = Preview {
-            found: Some(&self.found),
-            steady: self.steady.as_deref(),
-            pods: &self.pods,
-            allows: self.wanted.allows,
+            cluster: &self.user,
             table,
             faults,
             writes: Some(format!(
@@ -104,7 +87,7 @@ impl Experiment {
 impl RunState<'_> {
     /// A warning for each pod that was restarted, unless the rules have asked for that.
     pub(crate) fn restarts(&self, ends_nodes: bool) -> Vec<String> {
-        self.run.running.iter().flat_map(|it| it.pods.restarts(ends_nodes)).collect()
+        self.run.running.iter().flat_map(|it| it.user.pods.restarts(ends_nodes)).collect()
     }
 
     /// The shortest timeout for clients. After each timeout a client connects again, and those
@@ -148,7 +131,7 @@ impl RunState<'_> {
     /// Waits until the members of a running cluster are as they were. The load has stopped by now.
     pub(crate) fn await_members(&self, findings: &Findings, optional: NodeBits) -> Option<Gap> {
         let running = self.run.running.as_ref().filter(|it| !it.hurry.has_begun())?;
-        let (steady, (from, to)) = (running.steady.as_ref()?, findings.faults_ns);
+        let (steady, (from, to)) = (running.user.steady.as_ref()?, findings.faults_ns);
         let faults = Duration::from_nanos(to - from);
         let has_waited = findings.rejoined.as_ref().is_some_and(crate::Rejoined::is_violated);
         let times = (steady.limit(faults, has_waited), faults.as_secs_f64());

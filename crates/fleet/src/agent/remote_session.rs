@@ -95,7 +95,7 @@ pub(super) fn run(
         max: *max,
         title,
     });
-    let host = Arc::new(Host::running(nodes, None, FaultFlags::default(), &[]));
+    let host = Arc::new(Host::unguarded(nodes, None, FaultFlags::default(), &[]));
     let run = Run {
         options: Options {
             queue: QueueKind::Raw,

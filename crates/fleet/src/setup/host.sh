@@ -29,6 +29,21 @@ has_ended() { ! runs "$1"; }
 
 is_settled() { grep -qs "$2" "$1.log" || ! kill -0 "$(cat "$1.pid")" 2>/dev/null; }
 
+# Starts a program of the folder. Its file has the line that it prints when ready, then its arguments.
+start() {
+    cd "$folder"
+    program=$1
+    set --
+    while IFS= read -r word; do set -- "$@" "$word"; done <"$program.arguments"
+    ready=$1
+    shift
+    : >"$program.log"
+    setsid "$folder/$program" "$@" </dev/null >"$program.log" 2>&1 &
+    echo $! >"$program.pid"
+    await is_settled "$program" "$ready" || true
+    grep -q "$ready" "$program.log" || fail "$program did not start: $(tail -n 1 "$program.log")"
+}
+
 case $step in
 create)
     command -v iptables-restore >/dev/null || fail "iptables is not installed"
@@ -43,13 +58,18 @@ try)
     "$folder/$1" --version >/dev/null || fail "$1 does not run on this host ($(uname -m))"
     ;;
 start)
-    program=$1 ready=$2
-    shift 2
-    cd "$folder"
-    setsid "$folder/$program" "$@" </dev/null >"$program.log" 2>&1 &
-    echo $! >"$program.pid"
-    await is_settled "$program" "$ready" || true
-    grep -q "$ready" "$program.log" || fail "$program did not start: $(tail -n 1 "$program.log")"
+    program=$1
+    shift
+    printf '%s\n' "$@" >"$folder/$program.arguments"
+    start "$program"
+    ;;
+restart)
+    for program in nats-server raftq; do
+        if [ -e "$folder/$program.arguments" ] && ! runs $program; then
+            start $program
+            echo "restarted $program"
+        fi
+    done
     ;;
 free)
     for port; do

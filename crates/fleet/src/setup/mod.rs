@@ -75,6 +75,21 @@ pub fn up(
     })
 }
 
+/// Starts again what has ended on those of these hosts that [`up`] has set up, as after a reboot.
+/// Returns whether there was anything.
+pub fn restart(hosts: &[Ssh], prefix: &str, say: Progress<'_>) -> Result<bool, Error> {
+    let mut has_started = false;
+    // The first one has the server, which the agents need.
+    for known in known(&keys::directory(prefix)?) {
+        let Some(host) = hosts.iter().find(|it| it.host == known.host) else { continue };
+        for program in host.restart()? {
+            say(&format!("{}: {program} runs again, with its earlier options", host.host));
+            has_started = true;
+        }
+    }
+    Ok(has_started)
+}
+
 /// Removes everything that [`up`] has made on these hosts, or on all if none is given.
 pub fn down(hosts: &[Ssh], prefix: &str, say: Progress<'_>) -> Result<(), Error> {
     let directory = keys::directory(prefix)?;

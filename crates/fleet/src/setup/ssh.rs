@@ -41,18 +41,25 @@ impl Ssh {
     }
 
     pub(super) fn step(&self, words: &[&str]) -> Result<(), Error> {
-        self.step_with(words, Stdio::null())
+        self.step_with(words, Stdio::null()).map(drop)
+    }
+
+    /// Starts the programs again that have ended there, and returns their names.
+    pub(super) fn restart(&self) -> Result<Vec<String>, Error> {
+        let said = self.step_with(&["restart"], Stdio::null())?;
+        let is_named = |name: &&str| said.lines().any(|it| it == format!("restarted {name}"));
+        Ok(["nats-server", "raftq"].into_iter().filter(is_named).map(Into::into).collect())
     }
 
     /// Copies a file into the fleet's directory there.
     pub(super) fn put(&self, file: &Path, name: &str) -> Result<(), Error> {
         let unread = |e| Error::new(format!("cannot read {} ({e})", file.display()));
-        self.step_with(&["put", name], File::open(file).map_err(unread)?.into())
+        self.step_with(&["put", name], File::open(file).map_err(unread)?.into()).map(drop)
     }
 
-    fn step_with(&self, words: &[&str], input: Stdio) -> Result<(), Error> {
+    fn step_with(&self, words: &[&str], input: Stdio) -> Result<String, Error> {
         let script = ["sh", "-c", AS_ROOT, "sh", "sh", "-c", SCRIPT, "sh", &self.prefix];
-        self.run(&[&script, words].concat(), input).map(drop)
+        self.run(&[&script, words].concat(), input)
     }
 
     fn run(&self, words: &[&str], input: Stdio) -> Result<String, Error> {

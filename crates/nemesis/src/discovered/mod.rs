@@ -421,6 +421,7 @@ fn ask_members<'u>(
             Err(e) => silent.push(e.to_string()),
         }
     }
+    silent.dedup();
     Err(Error::with_hint(
         format!("cannot ask the cluster for its members: {}", silent.join("; ")),
         "give the client URL of a running node; if it is reachable only in a network namespace, \

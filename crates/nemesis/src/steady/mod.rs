@@ -95,7 +95,7 @@ pub struct SteadyState {
 
 impl SteadyState {
     /// Looks at the cluster. `None` if its nodes report no status.
-    pub fn record(found: &Arc<Found>) -> Result<Option<Arc<Self>>, Error> {
+    pub(crate) fn record(found: &Arc<Found>) -> Result<Option<Arc<Self>>, Error> {
         let adapter = found.adapter();
         if adapter.leader_source() != Some(LeaderSource::Status) || found.await_status().is_err() {
             return Ok(None);
@@ -264,7 +264,7 @@ impl SteadyState {
 
     /// Refuses rules that require the steady state, and may take the majority from a degraded
     /// cluster.
-    pub fn admit(&self, table: &Table, allows: FaultFlags) -> Result<(), Error> {
+    pub(crate) fn admit(&self, table: &Table, allows: FaultFlags) -> Result<(), Error> {
         admit(&self.recorded, table, allows)
     }
 
@@ -274,7 +274,7 @@ impl SteadyState {
     }
 
     /// Refuses to do `what` to a degraded cluster.
-    pub fn refuse_degraded(&self, what: &str, allows: FaultFlags) -> Result<(), Error> {
+    pub(crate) fn refuse_degraded(&self, what: &str, allows: FaultFlags) -> Result<(), Error> {
         refuse(what, self.recorded.degradation(), allows)
     }
 
@@ -350,12 +350,11 @@ impl SteadyState {
 
 /// What this host shows of a cluster whose nodes report no status.
 #[derive(Debug)]
-pub struct Unasked(Health);
+pub(crate) struct Unasked(Health);
 
 impl Unasked {
     /// Looks at the peer ports of these nodes, and at the containers beside them.
-    #[must_use]
-    pub fn look(nodes: &[Node], learners: NodeBits) -> Self {
+    pub(crate) fn look(nodes: &[Node], learners: NodeBits) -> Self {
         let peers = |node: &Node| node.endpoints.iter().map(|at| at.socket_addr()).collect();
         let closed = listening::closed(nodes.iter().map(peers));
         let health = |(i, node): (usize, &Node)| NodeHealth {
@@ -368,28 +367,21 @@ impl Unasked {
         Self(Health { nodes, absent, ..Health::default() })
     }
 
-    /// As [`SteadyState::admit`]. Returns the warnings for the user.
-    pub fn admit(
-        table: &Table,
-        found: Option<&Found>,
-        allows: FaultFlags,
-    ) -> Result<Vec<String>, Error> {
-        let has_containers = table.nodes.iter().any(|it| it.container().is_some());
-        if !table.requires_steady_state && !has_containers {
-            return Ok(Vec::new());
-        }
-        let Self(health) = Self::look(table.members(), table.learners);
-        admit(&health, table, allows)?;
+    /// As [`SteadyState::admit`].
+    pub(crate) fn admit(&self, table: &Table, allows: FaultFlags) -> Result<(), Error> {
+        admit(&self.0, table, allows)
+    }
+
+    /// What the user has to know before the first fault of a table.
+    pub(crate) fn warnings(&self, table: &Table, found: Option<&Found>) -> Vec<String> {
         // Attaching has a warning of its own for a closed port.
-        let degraded = warning(&health).filter(|_| !health.absent.is_empty());
-        Ok(degraded
-            .into_iter()
-            .chain(table.requires_steady_state.then(|| found.map_or(UNKNOWN.into(), unanswered)))
-            .collect())
+        let degraded = warning(&self.0).filter(|_| !self.0.absent.is_empty());
+        let unknown = table.requires_steady_state.then(|| found.map_or(UNKNOWN.into(), unanswered));
+        degraded.into_iter().chain(unknown).collect()
     }
 
     /// As [`SteadyState::refuse_degraded`].
-    pub fn refuse_degraded(&self, what: &str, allows: FaultFlags) -> Result<(), Error> {
+    pub(crate) fn refuse_degraded(&self, what: &str, allows: FaultFlags) -> Result<(), Error> {
         refuse(what, self.0.degradation(), allows)
     }
 }

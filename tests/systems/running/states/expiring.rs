@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use std::process::Command;
 
 /// The response to a request: a subject of NATS, or the method and path of HTTP.
-fn ask(case: &Case, request: &str, body: &Value) -> Value {
+pub(super) fn ask(case: &Case, request: &str, body: &Value) -> Value {
     let (at, body) = (&case.cluster.places()[0], body.as_object().map(|_| body.to_string()));
     let once = || {
         let Some((method, path)) = request.split_once(' ') else {
