@@ -76,7 +76,7 @@ pub(crate) enum Input {
     Idle(Ms),
     /// A member is not as it was at first, for this time.
     Unsteady(Ms),
-    /// Something happens to a node for this time, and nothing tells raftq.
+    /// Something happens to a node for this time, unknown to raftq.
     Damage(Damage, usize, Ms),
     /// The main thread gets no CPU for this time.
     Starve(Ms),

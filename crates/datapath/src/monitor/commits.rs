@@ -92,7 +92,7 @@ impl Commits {
                 if message.granted != Some(false) && !is_withheld =>
             {
                 let link = state.links.entry((to, from)).or_default();
-                // etcd tells a deposed leader of the new term by a response that rejects nothing.
+                // etcd gives a deposed leader the new term in a response that rejects nothing.
                 if link.term.zip(message.term).is_none_or(|(led, own)| led == own) {
                     link.acknowledged = now;
                     link.awaited.take_if(|_| kind == Kind::AppendResponse);

@@ -4,7 +4,7 @@
 use super::expiring::ask;
 use super::{Case, State, until};
 use raftq_testkit::containers::Attached;
-use serde_json::json;
+use serde_json::{Map, json};
 
 #[test]
 fn a_stream_that_loses_its_quorum_ends_a_cut_although_no_message_is_read() {
@@ -22,7 +22,7 @@ fn a_stream_that_loses_its_quorum_ends_a_cut_although_no_message_is_read() {
     let peers = places
         .iter()
         .map(|it| (it.name.clone(), format!("{}:{}", it.address, it.ports["peer"]).into()));
-    let (file, nodes) = (case.home.path().join("cluster.yaml"), serde_json::Map::from_iter(peers));
+    let (file, nodes) = (case.home.path().join("cluster.yaml"), peers.collect::<Map<_, _>>());
     std::fs::write(&file, json!({ "cluster": { "nodes": nodes } }).to_string()).expect("a file");
 
     let (cut, file) = (&followers[0], file.display());
