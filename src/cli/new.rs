@@ -244,7 +244,7 @@ fn through_kubectl(adapter: &Adapter, target: &Target) -> Option<String> {
         (are_pods && !target.is_remote).then(|| Target { is_remote: true, ..target.clone() })?;
     let found = remote.find(adapter, &Names::new(true)).ok()?;
     status::put(
-        "raftq: this host does not reach the pods, so the rules need `raftq fleet up --kubernetes`\n",
+        "raftq: no pod is reachable here, so the rules need `raftq fleet up --kubernetes`\n",
     );
     Some(with_options(&for_found(adapter, &found), &["--fleet", "kubernetes"]))
 }

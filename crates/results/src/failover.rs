@@ -122,7 +122,7 @@ impl Failovers {
         self.faults.is_empty() && self.application.is_none()
     }
 
-    /// A host was lost at this time. Its agent has then ended its faults, at a time that is unknown.
+    /// A host was lost at this time. Its agent has then ended its faults, at an unknown time.
     pub fn lose_host(&mut self, at_s: f64) {
         for fault in &mut self.faults {
             let is_before = matches!(fault.lasted, Measured::Took(s) if fault.start_s + s < at_s);

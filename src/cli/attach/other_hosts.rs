@@ -56,7 +56,8 @@ pub(super) fn advise(error: Error, table: &Table, found: Option<&Found>) -> Erro
     let again = commands::privileged(&own.chain(fleet).collect::<Vec<_>>());
     let again = found.map_or(again.clone(), |it| it.hide_secrets(&again));
     let hint = format!(
-        "{}. To reach nodes on other hosts, start an agent on each:\n         {up}\n         {again}",
+        "{}. To reach nodes on other hosts, start an agent on each:\n         {up}\n         \
+         {again}",
         error.hint
     );
     Error { hint, ..error }

@@ -82,7 +82,7 @@ impl Baseline {
         host.able_to_start(&table.nodes)
     }
 
-    /// Completes the outcome after the faults. It gets a gap unless the cluster returns to that state.
+    /// Completes the outcome. It gets a gap unless the cluster returns to that state.
     pub(super) fn finish(
         &self,
         outcome: &mut Outcome,

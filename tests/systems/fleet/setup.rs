@@ -131,7 +131,10 @@ fn one_host_cuts_its_own_member_and_names_the_commands_for_the_others() {
     let summary = fs::read(fleet.file("out/summary.json")).expect(&said);
     let summary: serde_json::Value = serde_json::from_slice(&summary).expect("JSON");
     let links = summary["network"]["links"].as_array().expect("links");
-    assert_eq!(links.iter().filter(|it| it["dropped"] != 0).count(), 4, "{said}");
+    // Two followers may have nothing to send.
+    for end in ["from", "to"] {
+        assert!(links.iter().any(|it| it[end] == "n1" && it["dropped"] != 0), "{end}: {said}");
+    }
     before.must_be_back(&said);
 
     let (code, said) = on_host("other", &format!("{RAFTQ} cut n2 --for 1s"));

@@ -127,16 +127,16 @@ fn dangers_are_named(lab: &Lab) {
          kubectl rollout status statefulset/etcd --timeout=120s"
     ));
     lab.await_health();
-    let cut = "cut etcd-2 --for 10m --statefulset etcd";
-    let said = refusal(&format!("{cut} {}", lab.fleet), 4);
+    let said = refusal("cut etcd-2 --statefulset etcd --fleet kubernetes", 4);
     assert!(said.contains("preStop") && said.contains("--disposable"), "{said}");
     let raftq = lab.attach("{ name: slow, do: { delay: 1ms } }");
-    let rules = lab.file("cut.yaml", &format!("cluster: {}\nrules: [{{ do: cut }}]", lab.cluster));
+    let cut = "{ name: cut, between: [etcd-2, rest], do: drop }";
+    let rules = lab.file("cut.yaml", &format!("cluster: {}\nrules: [{cut}]", lab.cluster));
     let said = sh(&format!("{RAFTQ} rules load {rules} 2>&1 || true"));
     assert!(said.contains("preStop"), "{said}");
     assert_eq!(raftq.interrupt().0, 0);
 
-    let mut raftq = lab.start(&format!("{cut} --disposable"));
+    let mut raftq = lab.start(&format!("--rules {rules} --disposable"));
     raftq.await_line("\"cut\" active");
     let count = "kubectl get pod etcd-2 -o 'jsonpath={.status.containerStatuses[0].restartCount}'";
     until("the restart", || sh(count) != "0");

@@ -79,7 +79,8 @@ fn elections_are_no_commits() {
 #[test]
 fn an_interrupted_hunt_names_a_member_that_is_down() {
     let user = User::new(&[]);
-    let raftq = user.start_until("hunt etcd --attach URL --for 1m --out hunt", "left out");
+    let raftq = user.start("hunt etcd --attach URL --for 1m --out hunt");
+    until("the hunt's start", || user.path("hunt/hunt.json").exists().then_some(()));
     user.etcd.cluster.kill(2).expect("it ends");
     raftq.signal(nix::sys::signal::Signal::SIGINT).expect("it runs");
     let (code, said) = end(raftq);

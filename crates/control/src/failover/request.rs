@@ -107,8 +107,8 @@ pub(super) fn forwarding(target: &ProbeTarget) -> Option<String> {
     let [service, namespace] = [service, namespace].map(quoted);
     (host, port).to_socket_addrs().is_err().then(|| {
         format!(
-            "only pods reach a Service. Leave this running, and probe {scheme}://127.0.0.1:18080; it \
-             leads to one of its pods:\n         kubectl port-forward -n {namespace} \
+            "only pods reach a Service. Leave this running, and probe {scheme}://127.0.0.1:18080; \
+             it leads to one of its pods:\n         kubectl port-forward -n {namespace} \
              service/{service} 18080:{port}"
         )
     })

@@ -1,10 +1,9 @@
 //! When a cluster has last committed, by the best evidence that raftq has. Pure.
 //!
-//! | evidence | counts |
-//! | --- | --- |
-//! | a commit index has risen | always |
-//! | a quorum has confirmed the leader, on the wire or for a request | unless a quorum needs a member that is behind |
-//! | a quorum says that it follows a leader | only if there was never any other evidence |
+//! - A commit index that has risen always counts.
+//! - A quorum that has confirmed the leader, on the wire or for a request, counts unless it needs a
+//!   member that is behind.
+//! - A quorum that says it follows a leader counts only if there was never any other evidence.
 //!
 //! Besides, a group does not commit while no node says that it leads it.
 

@@ -67,8 +67,8 @@ pub(super) fn assign(table: &Table, present: &[Present]) -> Result<Vec<Placed>, 
                         present[*b].host,
                         node.endpoints[0].socket_addr().ip()
                     ),
-                    "use addresses that are unique in the whole cluster; a host name may resolve to a \
-                     loopback address here",
+                    "use addresses that are unique in the whole cluster; a host name may resolve \
+                     to a loopback address here",
                 ));
             }
         }

@@ -1,6 +1,7 @@
 //! Finds the leader of a cluster from what its members answer at their URLs. Pure.
 
 use raftq_harness::system::NodeStatus;
+use std::collections::BTreeMap;
 
 /// The latest answer from one URL.
 #[derive(Debug, Clone, Default)]
@@ -59,7 +60,20 @@ impl Claims {
         let last = claims.iter().map(|(term, _)| *term).max()?;
         let mut of_last = claims.iter().filter(|(term, _)| *term == last).map(|(_, who)| *who);
         let first = of_last.next()?;
-        first.filter(|_| of_last.all(|other| other == first))
+        first.filter(|_| of_last.all(|other| other == first)).or_else(|| self.leader_of_majority())
+    }
+
+    /// Without terms, only the others show which of two leaders is cut off.
+    fn leader_of_majority(&self) -> Option<usize> {
+        let all = self.answers.iter().enumerate();
+        let known: BTreeMap<usize, &NodeStatus> =
+            all.filter_map(|(url, it)| self.speaker(url).zip(it.status.as_ref())).collect();
+        let has_majority = |own: &NodeStatus| {
+            let follows = |it: &&&NodeStatus| it.leader.is_some() && it.leader == own.member;
+            known.values().filter(follows).count() * 2 > self.ids.len()
+        };
+        let mut leaders = known.iter().filter(|(_, it)| it.leads && it.term.is_none());
+        leaders.find(|(_, it)| has_majority(it)).map(|(member, _)| *member)
     }
 
     /// A URL at which a node responds that is no member, while members respond at others.
@@ -116,6 +130,16 @@ mod tests {
         let mut gone = vec![says(&[0], "a", "c", 4), says(&[2], "c", "c", 4)];
         gone[1].status = None;
         assert_eq!(claims(IDS, gone).leader(), None);
+    }
+
+    #[test]
+    fn of_two_leaders_without_terms_the_one_that_a_majority_follows_leads() {
+        for (third, leader) in [("a", Some(0)), ("b", Some(1)), ("c", None)] {
+            let mut all =
+                vec![says(&[0], "a", "a", 0), says(&[1], "b", "b", 0), says(&[2], "c", third, 0)];
+            all.iter_mut().flat_map(|it| &mut it.status).for_each(|it| it.term = None);
+            assert_eq!(claims(NONE, all).leader(), leader);
+        }
     }
 
     #[test]

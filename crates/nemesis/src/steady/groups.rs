@@ -24,7 +24,7 @@ pub(super) struct Groups {
 }
 
 impl Groups {
-    /// The group that has been without a leader for longest, and since when. `None` if all have one.
+    /// The group that has had no leader for longest, and since when. `None` if all have one.
     pub(super) fn see(&mut self, responses: &[Response]) -> Option<(Duration, String)> {
         let times: Vec<Duration> = responses.iter().map(|it| it.at).collect();
         if times != self.read {

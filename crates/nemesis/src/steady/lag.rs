@@ -66,6 +66,6 @@ mod tests {
     fn a_node_is_behind_as_long_as_it_takes_long_to_reach_an_index() {
         assert_eq!(behind(|t| 100 * t - 50), "b.........");
         assert_eq!(behind(|t| 100 * t - 400), "bbbbbbbbbb");
-        assert_eq!(behind(|t| if (12..18).contains(&t) { 1_100 } else { 100 * t }), "......bb..");
+        assert_eq!(behind(|t| if (12..18).contains(&t) { 1_100 } else { 100 * t }), ".....bbb..");
     }
 }

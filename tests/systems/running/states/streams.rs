@@ -22,24 +22,23 @@ fn a_stream_that_loses_its_quorum_ends_a_cut_although_no_message_is_read() {
     let peers = places
         .iter()
         .map(|it| (it.name.clone(), format!("{}:{}", it.address, it.ports["peer"]).into()));
-    let (file, nodes) = (case.home.path().join("cluster.yaml"), peers.collect::<Map<_, _>>());
-    std::fs::write(&file, json!({ "cluster": { "nodes": nodes } }).to_string()).expect("a file");
+    let file = json!({
+        "cluster": { "nodes": peers.collect::<Map<_, _>>() },
+        "require_steady_state": true,
+        "rules": [{ "name": "cut", "between": [followers[0], "rest"], "do": "drop" }],
+    });
+    let path = case.home.path().join("rules.yaml");
+    std::fs::write(&path, file.to_string()).expect("a file");
 
-    let (cut, file) = (&followers[0], file.display());
-    let command = case.command(&format!(
-        "cut {cut} --for 10m --failover-within 12s --adapter nats --cluster {file}"
-    ));
-    let start = || Attached::start(&command, case.home.path());
-    let (code, _, said) = case
-        .cluster
-        .clients()
-        .inside(|| {
-            let mut raftq = start();
-            raftq.await_line("\"cut\" active");
-            case.cluster.kill(node(&followers[1])).expect("it runs");
-            raftq.await_line("the stop condition ends all faults");
-            raftq.interrupt()
-        })
-        .expect("a namespace");
+    let words = format!("--rules {} --failover-within 15s --adapter nats", path.display());
+    let command = case.command(&words);
+    let cut = || {
+        let mut raftq = Attached::start(&command, case.home.path());
+        raftq.await_line("\"cut\" active");
+        case.cluster.kill(node(&followers[1])).expect("it runs");
+        raftq.await_line("the stop condition ends all faults");
+        raftq.interrupt()
+    };
+    let (code, _, said) = case.cluster.clients().inside(cut).expect("a namespace");
     assert!(code == 2 && said.contains("/ORDERS has not committed"), "{said}");
 }
