@@ -128,8 +128,12 @@ impl<'a> Context<'a> {
 
     /// Warns of a gap that began since the last regular check, and records it.
     pub(super) fn warn_of_gap(&mut self, missing: Missing, cause: String) {
-        let now = self.t();
-        let span = (now.saturating_sub(CHECK_EVERY).as_secs_f64(), now.as_secs_f64());
+        self.warn_of_gap_since(self.t().saturating_sub(CHECK_EVERY), missing, cause);
+    }
+
+    /// The same for one that began at this time.
+    pub(super) fn warn_of_gap_since(&mut self, from: Nanos, missing: Missing, cause: String) {
+        let span = (from.as_secs_f64(), self.t().as_secs_f64());
         if self.gaps.len() < GAPS_MAX || self.gaps.iter().all(|gap| gap.missing != missing) {
             self.gaps.push(Gap::new(missing, &cause, span));
         }

@@ -240,6 +240,7 @@ impl<'a> Control<'a> {
             }
             Report::Warned(what) => cx.warn(what),
             Report::Unseen(what) => cx.warn_of_gap(Missing::Host, what),
+            Report::Lost(heard, what) => cx.warn_of_gap_since(heard, Missing::Host, what),
             Report::Noted(at, rule, what) => {
                 if let Some(rule) = cx.attached.table.rules.get(usize::from(rule)) {
                     cx.report(&Happened::rule(at, &rule.name, &what));

@@ -144,7 +144,7 @@ impl Controller {
         self.is_halted |= halts;
         let how = match (&job.host, job.undo) {
             (Some(_), _) => "failed on",
-            (None, true) => "was not undone on",
+            (None, true) => "could not be undone on",
             (None, false) => "was not done to",
         };
         // A clock fault also fails if it has left a wait of the program uncorrected, and a disk
@@ -155,7 +155,8 @@ impl Controller {
             _ => job.undo || halts,
         };
         let missing = if is_left { Missing::Healing } else { Missing::Fault };
-        let then = if halts { "; it is not undone, so no further fault begins" } else { "" };
+        let then =
+            if halts { "; it may still be in force, so no further fault begins" } else { "" };
         let (rule, node) = (self.records[id].name(), self.node_name(job.node));
         let gap = self.gap_now(missing, format!("`{rule}` {how} {node}: {why}{then}"));
         self.fail_requests(id, &format!("`{rule}` has failed on {node}: {why}"));

@@ -113,8 +113,10 @@ pub enum Report {
     Drained(Nanos),
     /// Another host warns of this.
     Warned(String),
-    /// Another host was lost, so packets may pass the rules unseen there.
+    /// Packets may pass the rules unseen, for this reason.
     Unseen(String),
+    /// Another host was lost. It was last heard of at this time.
+    Lost(Nanos, String),
     /// A node on another host has these addresses now; none while it is absent.
     Moved(NodeId, Vec<IpAddr>),
     /// What else is known of a rule, by its index.

@@ -55,7 +55,7 @@ impl Attached {
         let mut detached = self.undo().expect("only `detach` and `drop` take the thread");
         // Other hosts send their last warnings while they detach.
         for report in self.early.drain(..) {
-            if let Report::Warned(what) | Report::Unseen(what) = report {
+            if let Report::Warned(what) | Report::Unseen(what) | Report::Lost(_, what) = report {
                 detached.ended.elsewhere.warnings.push(what);
             }
         }

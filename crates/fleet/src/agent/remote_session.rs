@@ -217,6 +217,7 @@ impl Controller for AgentSession<'_> {
             | Report::Started(_)
             | Report::Warned(_)
             | Report::Unseen(_)
+            | Report::Lost(..)
             | Report::Moved(..)
             | Report::Noted(..) => return,
             Report::Drained(_) => HostEvent::Observes,

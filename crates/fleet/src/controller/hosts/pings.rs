@@ -84,7 +84,8 @@ impl Agents {
         if let Some(messages) = &mut self.wiring.messages {
             messages.lose(i);
         }
-        self.report(Report::Unseen(what));
+        let heard = self.hosts[i].heard.saturating_sub(self.wiring.start);
+        self.report(Report::Lost(heard, what));
         let all = self.rules.lose(i);
         self.report_edges(all);
         self.report_finished();
