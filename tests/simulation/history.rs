@@ -1,6 +1,6 @@
 //! What a run has shown from outside: at the nodes, to the clients of the API, and in its result.
 
-use crate::script::{Input, Ms};
+use crate::script::{Input, Ms, NODES};
 use raftq_common::time::Nanos;
 use raftq_core::wire::Kind;
 use raftq_nemesis::Happened;
@@ -70,6 +70,8 @@ pub(crate) struct Round {
     pub(crate) is_disturbed: bool,
     /// Whether those faults alone have left a quorum.
     pub(crate) is_spared: bool,
+    /// The same for a quorum without each node.
+    pub(crate) is_spared_without: [bool; NODES],
     pub(crate) commits: bool,
 }
 

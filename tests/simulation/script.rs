@@ -10,6 +10,7 @@
 
 use crate::flow;
 use raftq_control::api::To;
+use raftq_core::membership::NodeBits;
 use raftq_core::rules::{Compiled, Inputs, RandomGroups, Report, Source};
 use serde_json::Value;
 use std::fmt;
@@ -115,6 +116,20 @@ impl Mode {
 }
 
 impl Script {
+    /// The nodes that are dead or behind from the start, and do not hide it.
+    pub(crate) fn known_down(&self) -> NodeBits {
+        let has = |kind, node| {
+            self.inputs
+                .iter()
+                .any(|it| matches!(*it, (0, Input::Damage(a, b, _)) if (a, b) == (kind, node)))
+        };
+        let is_down = |node: &usize| {
+            (has(Damage::Dies, *node) || has(Damage::Lags, *node))
+                && !has(Damage::Misreports, *node)
+        };
+        (0..NODES).filter(is_down).fold(0, |all, node| all | 1 << node)
+    }
+
     pub(crate) fn parse(text: &str) -> Self {
         let mut script = Self::default();
         for line in text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {

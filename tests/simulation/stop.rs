@@ -1,5 +1,5 @@
-//! The stop condition, in clusters that are damaged behind raftq's back. `docs/steady-state.md` is
-//! its specification.
+//! The guard and the stop condition, in clusters that are damaged behind raftq's back.
+//! `docs/steady-state.md` is their specification.
 
 use crate::history::{History, Round};
 use crate::script::{Damage, Input, Ms, NODES, Script, compile};
@@ -45,7 +45,7 @@ fn script(seed: u64) -> Script {
     ));
     for _ in 0..rng.u8(..5) {
         let (damage, node) = (Damage::ALL[rng.usize(..Damage::ALL.len())], rng.usize(..NODES));
-        script.inputs.push((rng.i64(0..20_000), Input::Damage(damage, node, rng.i64(1..40_000))));
+        script.inputs.push((rng.i64(1..20_000), Input::Damage(damage, node, rng.i64(1..40_000))));
     }
     script.inputs.sort_by_key(|it| it.0);
     script
@@ -103,4 +103,34 @@ fn no_fault_outlasts_the_last_commit_by_more_than_the_limit() {
     }
     println!("raftq has stopped in {stopped} of {seeds} runs");
     assert!((seeds / 20..seeds / 2).contains(&stopped), "{stopped} of {seeds} show too little");
+}
+
+#[test]
+fn rules_are_refused_only_if_they_take_the_quorum_from_a_cluster_that_is_known_to_be_degraded() {
+    crate::give_up_privileges();
+    let run = |script: &Script| {
+        world::run(script, compile(&script.file).unwrap_or_else(|_| panic!("{script}")).table)
+    };
+    let mut counts = [0; 2];
+    for seed in 0..100 {
+        let (mut script, mut rng) = (script(seed), Rng::with_seed(!seed));
+        let (node, damage) = (rng.usize(1..NODES), Damage::ALL[rng.usize(..2)]);
+        let hidden = (rng.u8(..4) == 0).then_some(Damage::Misreports);
+        let first =
+            hidden.into_iter().chain([damage]).map(|it| (0, Input::Damage(it, node, 99_000)));
+        script.inputs.splice(..0, first);
+        let (history, mut obeyed) = (run(&script), script.clone());
+        obeyed.file["require_steady_state"] = false.into();
+        let keeps_quorum = || run(&obeyed).rounds.iter().all(|it| it.is_spared_without[node]);
+        let is_guarded = obeyed != script && hidden.is_none();
+        let is_right = match &history.refusal {
+            // Another draw could have taken the quorum.
+            Some(_) => is_guarded && (script.to_string().contains("random") || !keeps_quorum()),
+            None if is_guarded => keeps_quorum(),
+            None => check(&script, &history).is_ok(),
+        };
+        assert!(is_right, "seed {seed}\n{script}\n{history}");
+        counts[usize::from(history.refusal.is_some())] += u32::from(is_guarded);
+    }
+    assert!(counts.iter().all(|it| *it >= 5), "admitted and refused: {counts:?}");
 }

@@ -10,7 +10,7 @@ use std::ops::Add;
 const DELAY_MAX: Nanos = Nanos::from_millis(100);
 
 /// What faults take from a cluster.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Damage {
     /// The links that are cut.
     pub links: Vec<LinkId>,

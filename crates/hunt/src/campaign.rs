@@ -468,7 +468,8 @@ fn has_to_end(
     status: &mut Status,
 ) -> Result<bool, Error> {
     let ends = |why| format!("the hunt ends here: {why}");
-    let fault = fault.map(|why| Error::with_hint(ends(why), "check the nodes"));
+    let with_limit = |why: String| limit.iter().fold(why, |why, limit| format!("{why}; {limit}"));
+    let fault = fault.map(|why| Error::with_hint(ends(with_limit(why)), "check the nodes"));
     match (limit, fault) {
         (None, None) => return Ok(false),
         (_, Some(error)) if state.new_finds() == 0 && state.suspicions.is_empty() => {

@@ -6,6 +6,7 @@ use super::permission::FaultFlags;
 use super::pods::Pods;
 use super::steady::{SteadyState, Unasked};
 use raftq_common::Error;
+use raftq_core::membership::NodeBits;
 use raftq_core::rules::Table;
 use raftq_core::rules::table::Node;
 use std::sync::{Arc, OnceLock};
@@ -41,6 +42,13 @@ impl UserCluster {
     pub fn unrecorded(found: Option<&Arc<Found>>, allows: FaultFlags) -> Self {
         let (steady, pods, unasked) = Default::default();
         Self { found: found.cloned(), steady, pods, allows, unasked }
+    }
+
+    /// The cluster of a simulation, in which these nodes are known to be down.
+    #[must_use]
+    pub fn simulated(nodes: &[Node], down: NodeBits) -> Self {
+        let unasked = Unasked::of(nodes, 0, down).into();
+        Self { unasked, ..Self::unrecorded(None, FaultFlags::default()) }
     }
 
     /// Refuses rules that may take the majority from a degraded cluster, or make the kubelet remove

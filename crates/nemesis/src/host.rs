@@ -168,11 +168,12 @@ impl Host {
     pub fn simulated(
         nodes: Arc<dyn SimulatedNodes>,
         judge: Option<Arc<dyn Judge>>,
-        allows: FaultFlags,
+        user: Option<UserCluster>,
     ) -> std::io::Result<Self> {
         let calls = judge.is_some().then(Calls::new).transpose()?.map(Arc::new);
         let judge = judge.map(OnceLock::from).unwrap_or_default();
-        Ok(Self { calls, judge, allows, simulated: Some(nodes), ..Self::default() })
+        let user = user.map(Arc::new);
+        Ok(Self { calls, judge, user, simulated: Some(nodes), ..Self::default() })
     }
 
     /// Begins to wait until all members are back. `None` if raftq does not drive the clients.

@@ -57,9 +57,7 @@ impl Host {
     #[must_use]
     pub fn stop_settings(&self, table: &Table) -> Option<StopSettings> {
         let adapter = self.found.as_ref().map(|it| it.adapter());
-        let is_simulated = self.simulated.as_ref().is_some_and(|it| it.commits().is_some());
-        (self.user.is_some() || is_simulated)
-            .then(|| StopSettings::new(self.allows, adapter, table.protocol))
+        self.user.as_ref().map(|it| StopSettings::new(it.allows, adapter, table.protocol))
     }
 
     /// Begins to ask the nodes whether they commit, if the stop condition of a table needs that.

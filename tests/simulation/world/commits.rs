@@ -32,6 +32,9 @@ impl Commits {
         let round = Round {
             at,
             is_disturbed: on_time < NODES * (NODES - 1),
+            is_spared_without: std::array::from_fn(|node| {
+                spared.clone().any(|(a, b)| ![a, b].contains(&node))
+            }),
             is_spared: spared.peek().is_some(),
             commits: spared
                 .any(|(a, b)| works(a) && works(b) && !self.has(Damage::Unlinked, a, at)),
@@ -39,7 +42,7 @@ impl Commits {
         history.rounds.push(round);
     }
 
-    /// Only the request that needs a quorum is reliable. The cluster has committed before raftq came.
+    /// Only the request that needs a quorum is reliable. The cluster has committed before.
     pub(super) fn reported(&self, now: Ms, history: &History) -> ReportedCommits {
         let last = history.rounds.iter().rfind(|it| it.commits).map_or(0, |it| it.at);
         let misreports = (0..NODES).any(|node| self.has(Damage::Misreports, node, now));

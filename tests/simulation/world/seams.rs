@@ -22,10 +22,10 @@ use raftq_datapath::mailbox::{Inbox, post};
 use raftq_kernel::control_socket::listener::ControlListener;
 use raftq_kernel::process::signals::SignalRequest;
 use raftq_kernel::terminal::color::Line;
+use raftq_nemesis::guard::UserCluster;
 use raftq_nemesis::healer::Healer;
 use raftq_nemesis::host::Jobs;
 use raftq_nemesis::host::{Host, Judge, RoleReport, SimulatedNodes};
-use raftq_nemesis::permission::FaultFlags;
 use raftq_nemesis::steady::ReportedCommits;
 use raftq_nemesis::{Happened, Hosted};
 use std::cell::Cell;
@@ -68,6 +68,8 @@ pub(crate) fn run(script: &Script, table: Table) -> History {
     let on_event = |event: &Happened| world.lock().history.events.push(event.clone());
     let progress = |_: &Progress| Some(Line::default());
     let is_experiment = script.mode == Mode::Run;
+    let user =
+        script.is_asked.then(|| UserCluster::simulated(table.members(), script.known_down()));
     let run = Run {
         options: OPTIONS,
         lasts: script.lasts.map(nanos),
@@ -77,7 +79,7 @@ pub(crate) fn run(script: &Script, table: Table) -> History {
         }),
         load: Box::new(compile_source),
         listen: None,
-        host: Some(world.hosted(script.mode)),
+        host: Some(world.hosted(script.mode, user)),
         record: None,
         failovers: None,
         on_event: Some(&on_event),
@@ -112,9 +114,9 @@ impl Shared {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn hosted(&self, mode: Mode) -> Hosted {
+    fn hosted(&self, mode: Mode, user: Option<UserCluster>) -> Hosted {
         let judge = (mode == Mode::Run).then(|| Arc::new(self.clone()) as Arc<dyn Judge>);
-        let host = Host::simulated(Arc::new(self.clone()), judge, FaultFlags::default());
+        let host = Host::simulated(Arc::new(self.clone()), judge, user);
         let host = Arc::new(host.expect("a channel"));
         self.lock().host = Arc::downgrade(&host);
         let reach = match mode {

@@ -7,7 +7,8 @@ use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 
 const PROTOCOL: &str = "  optional: any
-  protocol: { framing: json-lines, all: { term: term }, kind: { field: kind, values: { h: heartbeat } } }\n";
+  protocol: { framing: json-lines, all: { term: term },
+    kind: { field: kind, values: { h: heartbeat } } }\n";
 
 const HEARTBEATS: &[u8] = b"{\"kind\": \"h\", \"term\": 2}\n{\"kind\": \"h\", \"term\": 2}\n";
 

@@ -143,9 +143,8 @@ fn dangers_are_named(lab: &Lab) {
     let (_, _, said) = raftq.interrupt();
     assert!(said.contains("default/etcd-2 was restarted"), "{said}");
 
-    sh(
-        "kubectl scale statefulset etcd --replicas=2; kubectl wait --for=delete pod/etcd-2 --timeout=120s",
-    );
+    sh("kubectl scale statefulset etcd --replicas=2
+         kubectl wait --for=delete pod/etcd-2 --timeout=120s");
     let said = refusal("cut --statefulset etcd --fleet kubernetes", 5);
     assert_eq!(said.matches("was not found").count(), 1, "{said}");
 }

@@ -283,14 +283,14 @@ fn without_an_adapter_each_refusal_names_a_command_that_works() {
         assert!(said.contains("node1, node2, node3") && said.contains(cut), "{said}");
     }
     assert!(project.new_rules("2s").contains("\"cut node1 off\" active"));
-    // This application is down for the whole cut, which must not go on until a cluster splits.
+    // This application is down for the whole cut. No commit is seen, so that is not extended.
     let probe = "'! grep -q cut..active said || grep -q cut..ended said'";
     let said = project.sh(&format!("{RAFTQ} {cut} --probe {probe} >said 2>&1; cat said"));
     // The downtime begins with a probe, which may be just before or just after the cut begins.
     let lasted = said.split("cut: node1").nth(1).and_then(|row| row.split_whitespace().next());
     let lasted: f64 = lasted.and_then(|it| it.parse().ok()).expect(&said);
-    assert!((20.0..30.0).contains(&lasted), "{said}");
-    for part in ["up to 20 s for the application", "down for >", "did not recover during"] {
+    assert!((10.0..15.0).contains(&lasted), "{said}");
+    for part in ["down for >", "did not recover during"] {
         assert!(said.contains(part), "{said}");
     }
     project.sh("docker kill shop-node3-1");

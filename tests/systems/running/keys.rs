@@ -41,7 +41,7 @@ fn a_hunt_stops_when_the_cluster_is_out_of_space_and_does_not_blame_it() {
     until("a full store", || fill().contains("space exceeded").then_some(()));
     let (code, said) = end(hunt);
     assert!(said.contains("out of space") && !said.contains("run 2"), "{said}");
-    assert_eq!(code, Some(2), "{said}");
+    assert!(code == Some(5) && said.contains("needs its operator: it reports"), "{said}");
     user.assert_unharmed(&said);
 }
 

@@ -107,7 +107,8 @@ fn an_application_that_never_fails_over_passes_no_limit() {
 fn a_limit_that_has_passed_ends_a_cut() {
     let user = User::new(&[]);
     let (code, said) = end(user.start(
-        "cut n1 --for 1h --adapter etcd --attach URL --probe URL/health --max-downtime 1s --out out",
+        "cut n1 --for 1h --adapter etcd --attach URL --probe URL/health --max-downtime 1s \
+         --out out",
     ));
     assert!(code == Some(1) && said.contains("down for more than its limit of 1 s"), "{said}");
     let all = user.failovers(&said);

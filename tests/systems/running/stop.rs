@@ -7,7 +7,7 @@ use std::process::Command;
 const ATTACH: &str = "--adapter etcd --attach URL";
 
 impl User {
-    /// Starts raftq, and ends n3 during the rule `cut`. Starts it again once raftq has printed `line`.
+    /// Starts raftq, and ends n3 during the rule `cut`. Starts it again after `line`.
     fn lose_a_member(&self, words: &str, line: &str) -> (Option<i32>, String) {
         let mut raftq = self.start_until(words, "\"cut\" active");
         self.etcd.cluster.kill(2).expect("it ends");
@@ -74,6 +74,21 @@ fn elections_are_no_commits() {
     let (code, said) = end(user.start(&format!("--rules r.yaml {ATTACH}")));
     assert!(code == Some(2) && said.contains("has not committed for 8 s"), "{said}");
     assert!(said.matches("leads in term").count() > 2, "{said}");
+}
+
+#[test]
+fn steps_may_need_several_failovers_unless_a_member_has_failed() {
+    let user = User::new(&[]);
+    let step = |node| format!("{{ between: [{node}, rest], do: {{ delay: 5s }}, for: 2s }}");
+    let steps =
+        ["any", "any", "n1", "n2"].map(step).join(", ").replace("[any, rest]", "[any, any]");
+    let steps = steps.replacen('{', "{ name: cut,", 1);
+    user.write("r.yaml", &format!("{{ require_steady_state: true, steps: [{steps}] }}"));
+    let words = format!("--rules r.yaml {ATTACH} --failover-within 3s");
+    let (_, said) = end(user.start(&words));
+    assert!(said.contains("\"step 4\" ended") && !said.contains("all faults were ended"), "{said}");
+    let (code, said) = user.lose_a_member(&words, "the stop condition ends all faults");
+    assert!(code == Some(2) && said.contains("all faults were ended"), "{said}");
 }
 
 #[test]

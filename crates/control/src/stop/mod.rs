@@ -2,6 +2,7 @@
 //! the cause. If the rules have to be obeyed all the same, it only warns.
 
 mod progress;
+mod steps;
 mod waiting;
 
 use super::active_rules::ActiveRules;
@@ -10,13 +11,15 @@ use super::failover::FailoverWatch;
 use progress::{LastCommit, Progress};
 use raftq_common::clock;
 use raftq_common::time::Nanos;
-use raftq_controller::quorum::{Damage, cuts, disturbs};
+use raftq_controller::quorum::{Damage, cuts, disturbs, may_cut};
 use raftq_core::packet::NodeId;
-use raftq_core::rules::table::ProcessAction;
+use raftq_core::rules::table::{ProcessAction, Rule};
 use raftq_datapath::monitor::counts::Tally;
 use raftq_nemesis::host::Host;
+use raftq_nemesis::steady::ReportedCommits;
 use raftq_nemesis::stop::StopSettings;
 use raftq_results::gap::{Gap, Missing};
+use steps::Steps;
 use waiting::Waiting;
 
 /// How often the evidence is looked at.
@@ -35,7 +38,8 @@ pub(super) struct StopCondition {
     settings: Option<StopSettings>,
     progress: Progress,
     waiting: Waiting,
-    /// Since when raftq has watched without a break.
+    steps: Steps,
+    /// Since when raftq has watched without a break, and no step has asked for a failover.
     began: Nanos,
     /// When it has last looked.
     looked: Nanos,
@@ -92,14 +96,21 @@ impl StopCondition {
             return false;
         };
         let looked = std::mem::replace(&mut self.looked, now);
-        let last = self.last_commit(cx, now);
-        let (table, damage) = (&cx.attached.table, damage(cx, rules));
-        let (stops, is_disturbed) = (settings.stops(table), damage.is_some());
-        if stops
-            && damage.is_some_and(|it| !it.leaves_quorum(&table.membership(), table.nodes.len()))
+        let (reported, table) = (host(cx).and_then(Host::commits), &cx.attached.table);
+        let leaves_quorum = |it: &Damage| it.leaves_quorum(&table.membership(), table.nodes.len());
+        let silent = reported.as_ref().map_or(0, |it| it.silent);
+        if !table.steps.all.is_empty()
+            && self.steps.need_failover(damage(cx, rules, may_cut), leaves_quorum, silent)
         {
+            self.began = now;
+        }
+        let damage = damage(cx, rules, cuts);
+        let (stops, is_disturbed) = (settings.stops(table), damage.is_some());
+        if stops && damage.is_some_and(|it| !leaves_quorum(&it)) {
             self.waiting.excuse(looked, now);
         }
+        let last = self.last_commit(cx, reported, now);
+        let table = &cx.attached.table;
         self.disturbed = if is_disturbed { now } else { self.disturbed };
         let downtime = cx.run.failovers.and_then(FailoverWatch::passed_max_downtime);
         if let Some(limit) = downtime.filter(|_| is_disturbed && settings.applies(table)) {
@@ -142,8 +153,12 @@ impl StopCondition {
     }
 
     /// The last commit, or the time since which raftq has watched for one.
-    fn last_commit(&mut self, cx: &mut Context<'_>, now: Nanos) -> Option<LastCommit> {
-        let reported = host(cx).and_then(Host::commits);
+    fn last_commit(
+        &mut self,
+        cx: &mut Context<'_>,
+        reported: Option<ReportedCommits>,
+        now: Nanos,
+    ) -> Option<LastCommit> {
         let wire = cx.attached.tally().map(Tally::commits).unwrap_or_default();
         let is_asked = reported.is_some();
         let last = self.progress.see(now, &wire, &reported.unwrap_or_default());
@@ -177,8 +192,9 @@ fn host<'a>(cx: &Context<'a>) -> Option<&'a Host> {
     cx.run.host.as_ref().map(|it| &*it.host)
 }
 
-/// What the faults in force are meant to take from the cluster. `None` if there is no fault.
-fn damage(cx: &Context<'_>, rules: &ActiveRules<'_>) -> Option<Damage> {
+/// What the faults in force take from the cluster, with the links of each rule that `cuts`. `None`
+/// if there is no fault.
+fn damage(cx: &Context<'_>, rules: &ActiveRules<'_>, cuts: fn(&Rule) -> bool) -> Option<Damage> {
     let mut all: Option<Damage> = None;
     for rule in rules.active(&cx.attached.table).filter(|it| disturbs(it)) {
         all.get_or_insert_default().links.extend(rule.links.iter().filter(|_| cuts(rule)));

@@ -25,6 +25,8 @@ pub struct ReportedCommits {
     pub is_led: Option<bool>,
     /// Whether a quorum needs a member that is far behind.
     pub is_blocked: bool,
+    /// The nodes that are asked, and do not respond.
+    pub silent: NodeBits,
     /// Of many groups, the one that has had no leader for longest, and since when.
     pub leaderless: Option<(Nanos, String)>,
 }
@@ -52,7 +54,10 @@ impl SteadyState {
         let reports = self.problems.iter().flat_map(Polling::responses).filter_map(response);
         let mut groups = self.groups.lock().unwrap_or_else(PoisonError::into_inner);
         let leaderless = groups.see(&reports.collect::<Vec<_>>()).filter(|_| are_asked);
+        let is_silent =
+            |node: &usize| self.found.is_asked(*node) && self.found.view(*node).status.is_none();
         ReportedCommits {
+            silent: (0..health.nodes.len()).filter(is_silent).fold(0, |all, node| all | 1 << node),
             leaderless: leaderless.map(|(at, name)| (at.into(), shown(&name).into_owned())),
             advanced: self.lag().advanced.map(Into::into),
             confirmed: responses.iter().filter_map(|it| it.succeeded).max().map(Into::into),

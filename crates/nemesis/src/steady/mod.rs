@@ -357,14 +357,18 @@ impl Unasked {
     pub(crate) fn look(nodes: &[Node], learners: NodeBits) -> Self {
         let peers = |node: &Node| node.endpoints.iter().map(|at| at.socket_addr()).collect();
         let closed = listening::closed(nodes.iter().map(peers));
+        let Self(health) = Self::of(nodes, learners, closed);
+        Self(Health { absent: listening::idle_siblings(nodes), ..health })
+    }
+
+    /// Nodes of which some do not listen.
+    pub(crate) fn of(nodes: &[Node], learners: NodeBits, closed: NodeBits) -> Self {
         let health = |(i, node): (usize, &Node)| NodeHealth {
             name: node.name.clone(),
             votes: learners >> i & 1 == 0,
             problem: (closed >> i & 1 == 1).then(|| CLOSED.into()),
         };
-        let absent = listening::idle_siblings(nodes);
-        let nodes = nodes.iter().enumerate().map(health).collect();
-        Self(Health { nodes, absent, ..Health::default() })
+        Self(Health { nodes: nodes.iter().enumerate().map(health).collect(), ..Health::default() })
     }
 
     /// As [`SteadyState::admit`].
