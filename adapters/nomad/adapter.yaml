@@ -82,6 +82,8 @@ status:
 # /v1/operator/raft/configuration, this list needs no management token. Its entries are text:
 # {Suffrage:Voter ID:... Address:10.0.0.1:4647}
 running:
+  # The autopilot of a new leader does not wait until a learner is stable. It acts every 10 s.
+  promotes_within: 15s
   lasting_effects: a client that misses its heartbeats counts as down, and its allocations are replaced
   configuration:
     get: /v1/agent/self

@@ -243,7 +243,10 @@ impl SteadyState {
     pub fn warnings(&self) -> impl Iterator<Item = String> {
         // The list that was not read has a warning of its own.
         let degraded = warning(&Health { unread: None, ..self.recorded.clone() });
-        degraded.into_iter().chain(self.unread.iter().map(|it| shown(it).into_owned()))
+        let promotes =
+            self.promotes_within().map(|_| "a new leader may give a learner a vote".into());
+        let unread = self.unread.iter().map(|it| shown(it).into_owned());
+        degraded.into_iter().chain(unread).chain(promotes)
     }
 
     /// A line for each member: its role, and what is wrong with it.
@@ -306,6 +309,29 @@ impl SteadyState {
         (!new.is_empty()).then(|| shown(&new.join(", and ")).into_owned())
     }
 
+    /// The time within which a learner may get a vote after a failover. `None` if none can.
+    fn promotes_within(&self) -> Option<Duration> {
+        let has_learner = self.recorded.nodes_where(|it| !it.votes) != 0;
+        self.found.adapter().promotes_within().filter(|_| has_learner)
+    }
+
+    /// The same as `promotions`, after the time that one may take.
+    fn await_promotions(
+        &self,
+        optional: NodeBits,
+        say: impl Fn(&str),
+        mut gives_up: impl FnMut() -> bool,
+    ) -> Option<String> {
+        if let Some(limit) = self.promotes_within() {
+            say(&format!("waiting up to {} s: a learner may get a vote", limit.as_secs()));
+            let deadline = Deadline::after(limit);
+            while self.promotions(optional).is_none() && !deadline.passed() && !gives_up() {
+                pause(STEP);
+            }
+        }
+        self.promotions(optional)
+    }
+
     /// How long the members may take to come back after faults of this length.
     #[must_use]
     pub fn limit(&self, faults: Duration, is_in_hurry: bool) -> Duration {
@@ -319,10 +345,10 @@ impl SteadyState {
         &self,
         (limit, end_s): (Duration, f64),
         optional: NodeBits,
-        say: impl FnOnce(&str),
+        say: impl Fn(&str),
         mut gives_up: impl FnMut() -> bool,
     ) -> Option<Gap> {
-        let (began, mut deadline, mut say) = (now(), Deadline::after(limit), Some(say));
+        let (began, mut deadline, mut has_said) = (now(), Deadline::after(limit), false);
         let gap = |what: String| {
             let cause = format!("the cluster needs its operator: {what}");
             Gap::new(Missing::Members, cause, (end_s, end_s))
@@ -330,7 +356,7 @@ impl SteadyState {
         loop {
             self.look_at_ports();
             let Some(losses) = self.losses(began, optional) else {
-                return self.promotions(optional).map(gap);
+                return self.await_promotions(optional, say, gives_up).map(gap);
             };
             if gives_up() {
                 deadline = deadline.min(Deadline::after(BRIEFLY));
@@ -339,7 +365,7 @@ impl SteadyState {
                 let waited = since(began).as_secs();
                 return Some(gap(format!("{losses}; raftq waited {waited} s")));
             }
-            if let Some(say) = say.take_if(|_| since(began) > BRIEFLY) {
+            if since(began) > BRIEFLY && !std::mem::replace(&mut has_said, true) {
                 let limit = limit.as_secs();
                 say(&format!("waiting up to {limit} s for the members (Ctrl-C ends it): {losses}"));
             }

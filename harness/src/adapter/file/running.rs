@@ -41,6 +41,8 @@ pub(in crate::adapter) struct RunningFields {
     /// The longest time without a commit in a failover. After it, raftq ends its faults.
     /// Default: 30s.
     pub(in crate::adapter) failover_within: Option<DurationText>,
+    /// A new leader may give a learner its vote within this time. raftq waits for that at the end.
+    pub(in crate::adapter) promotes_within: Option<DurationText>,
     /// What a partition can do to the data of clients, as a sentence for `--dry-run`.
     pub(in crate::adapter) lasting_effects: Option<String>,
 }

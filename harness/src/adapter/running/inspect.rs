@@ -88,6 +88,12 @@ impl Adapter {
         self.inner.file.running.failover_within.map_or(FAILOVER_WITHIN, |it| it.0)
     }
 
+    /// The time within which a new leader may give a learner its vote, if it does that by itself.
+    #[must_use]
+    pub fn promotes_within(&self) -> Option<Duration> {
+        self.inner.file.running.promotes_within.map(|it| it.0)
+    }
+
     /// What a partition can do to the data of clients.
     #[must_use]
     pub fn lasting_effects(&self) -> Option<&str> {

@@ -19,7 +19,6 @@ const UNSEAL_LATE: &str = r#"
 
 /// The fourth server of Consul or Nomad joins when the others have a leader.
 const JOIN_LATE: &str = r#"
-steps:
   - { name: lead, run: once, get: /v1/operator/autopilot/configuration,
       answers: [{ when: status == 200 and "1h" in text, is: done }] }
   - { name: join, if: node.index == 4, answers: [{ when: status == 200, is: done }],
@@ -63,13 +62,13 @@ pub(super) fn of_user(system: &str, state: State) -> String {
             change("\n\n# It has no term.", UNSEAL_LATE);
         }
         (_, State::Learner) => {
-            change("{{ nodes | length }}", "{{ 3 if node.index < 4 else 0 }}");
+            change("0 if joined else nodes | length", "3 if node.index < 4 else 0");
             change("for n in nodes %}", "for n in nodes[:3] if node.index < 4 %}");
-            let (at, key, later) = match system {
-                "consul" => ("/", "\"cleanup_dead", r#""server_stabilization_time": "1h""#),
-                _ => ("?address=", "cleanup_dead", r#"server_stabilization_time = "1h""#),
+            let (at, time) = match system {
+                "consul" => ("/", r#"stabilization_time": "1s""#),
+                _ => ("?address=", r#"stabilization_time = "1s""#),
             };
-            change(key, &format!("{later}, {key}"));
+            change(time, &time.replace("1s", "1h"));
             change("\nstatus:", &JOIN_LATE.replace("AT", at));
         }
         _ => {}

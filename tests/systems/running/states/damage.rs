@@ -72,16 +72,17 @@ impl Case {
     fn cut_with_damage(&self, seed: u64) -> (Option<i32>, String) {
         let (mut rng, cluster) = (fastrand::Rng::with_seed(seed), &self.cluster);
         let (is_before, is_kill) = (seed % 4 == 3, seed.is_multiple_of(2));
-        let leader = super::until("a leader", || cluster.roles().leader()).0;
-        let victim = (leader + rng.usize(1..3)) % 3;
-        let damage =
-            || if is_kill { cluster.kill(victim) } else { cluster.pause(victim) }.expect("it runs");
+        let damage = |victim| {
+            if is_kill { cluster.kill(victim) } else { cluster.pause(victim) }.expect("it runs");
+        };
+        let follower = rng.usize(1..3);
+        let mut leader = super::until("a leader", || cluster.roles().leader()).0;
         let path = self.home.path().join("said");
         let (log, mut command) =
             (File::create(&path).expect("a file"), self.command("cut --adapter SYSTEM"));
         command.stdout(log.try_clone().expect("a file")).stderr(log);
         if is_before {
-            damage();
+            damage((leader + follower) % 3);
         }
         let mut raftq =
             cluster.clients().inside(|| command.spawn()).expect("a namespace").expect("raftq");
@@ -95,9 +96,13 @@ impl Case {
         };
         if !is_before {
             await_any(&["\"cut\" active"]);
+            // In NATS, raftq cuts the leader of another group off than that of the test's bucket.
+            let is_cut = |node: &usize| said().contains(&format!("(n{} leads", node + 1));
+            leader = (0..3).find(is_cut).unwrap_or_else(|| panic!("{}", said()));
             pause(Duration::from_millis(rng.u64(..300)));
-            damage();
+            damage((leader + follower) % 3);
         }
+        let victim = (leader + follower) % 3;
         await_any(&["the stop condition ends all faults", "\"cut\" ended"]);
         let write = Request::Write { key: "again".into(), value: "1".into() };
         let session = || cluster.adapter().session(cluster.places(), leader).ok();
