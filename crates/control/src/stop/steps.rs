@@ -11,7 +11,7 @@ pub(super) struct Steps {
 }
 
 impl Steps {
-    /// Whether the time for a failover begins anew: the faults have changed, or may leave no
+    /// Whether the time for a failover begins again: the faults have changed, or may leave no
     /// quorum. Never while a node is `silent` that they have not ended.
     pub(super) fn need_failover(
         &mut self,
