@@ -84,10 +84,14 @@ fn steps_may_need_several_failovers_unless_a_member_has_failed() {
         ["any", "any", "n1", "n2"].map(step).join(", ").replace("[any, rest]", "[any, any]");
     let steps = steps.replacen('{', "{ name: cut,", 1);
     user.write("r.yaml", &format!("{{ require_steady_state: true, steps: [{steps}] }}"));
-    let words = format!("--rules r.yaml {ATTACH} --failover-within 3s");
+    let words = format!("--rules r.yaml {ATTACH} --failover-within 4s");
     let (_, said) = end(user.start(&words));
     assert!(said.contains("\"step 4\" ended") && !said.contains("all faults were ended"), "{said}");
     let (code, said) = user.lose_a_member(&words, "the stop condition ends all faults");
+    assert!(code == Some(2) && said.contains("all faults were ended"), "{said}");
+
+    user.write("r.yaml", &"steps: [{ do: { delay: 20s }, for: 1h }]");
+    let (code, said) = end(user.start(&words.replace("4s", "2s")));
     assert!(code == Some(2) && said.contains("all faults were ended"), "{said}");
 }
 

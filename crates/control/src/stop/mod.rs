@@ -41,6 +41,8 @@ pub(super) struct StopCondition {
     steps: Steps,
     /// Since when raftq has watched without a break, and no step has asked for a failover.
     began: Nanos,
+    /// The last commit, whenever the watch began.
+    committed: Nanos,
     /// When it has last looked.
     looked: Nanos,
     /// When a fault was last in force.
@@ -101,6 +103,7 @@ impl StopCondition {
         let silent = reported.as_ref().map_or(0, |it| it.silent);
         if !table.steps.all.is_empty()
             && self.steps.need_failover(damage(cx, rules, may_cut), leaves_quorum, silent)
+            && self.waiting.since(self.committed, now) < settings.limit + settings.limit
         {
             self.began = now;
         }
@@ -163,6 +166,7 @@ impl StopCondition {
         let is_asked = reported.is_some();
         let last = self.progress.see(now, &wire, &reported.unwrap_or_default());
         self.can_tell = last.is_some();
+        self.committed = last.as_ref().map_or(now, |it| it.at.max(cx.attached.start));
         if !is_asked {
             self.warn_of_unheard_nodes(cx);
         }
