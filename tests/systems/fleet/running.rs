@@ -73,7 +73,8 @@ fn a_member_that_the_file_does_not_list_is_named() {
     let fleet = Fleet::new(3);
     let _etcd = Etcd::start_with(&fleet, &QUICK);
     let cluster = "cluster: { nodes: { n1: 10.77.0.1:2380, n2: 10.77.0.2:2380 } }";
-    let rules = "rules: [{ between: [n1, rest], do: drop, for: 1s }]";
+    // If n3 leads, the others may have nothing to send to each other.
+    let rules = "rules: [{ between: [n1, rest], do: drop, for: 1s, optional: true }]";
     let ended = fleet.control(cluster, rules, &["--json"]).end();
     ended.must_be_clean(2);
     assert!(ended.json["gaps"].to_string().contains("connected to 10.77.0.3:2380"), "{ended}");

@@ -129,7 +129,7 @@ fn dangers_are_named(lab: &Lab) {
     lab.await_health();
     let said = refusal("cut etcd-2 --statefulset etcd --fleet kubernetes", 4);
     assert!(said.contains("preStop") && said.contains("--disposable"), "{said}");
-    let raftq = lab.attach("{ name: slow, do: { delay: 1ms } }");
+    let raftq = lab.attach("{ name: slow, do: { delay: 1ms }, optional: true }");
     let cut = "{ name: cut, between: [etcd-2, rest], do: drop }";
     let rules = lab.file("cut.yaml", &format!("cluster: {}\nrules: [{cut}]", lab.cluster));
     let said = sh(&format!("{RAFTQ} rules load {rules} 2>&1 || true"));
