@@ -1,7 +1,8 @@
 //! The stop condition and `--dry-run` in a user's etcd. `states/damage.rs` measures the outages.
 
 use super::{User, end, harmless, light, until};
-use serde_json::json;
+use nix::sys::signal::Signal;
+use serde_json::{Value, json};
 use std::process::Command;
 
 const ATTACH: &str = "--adapter etcd --attach URL";
@@ -14,6 +15,26 @@ impl User {
         until(line, || (raftq.ended().is_some() || raftq.stdout().contains(line)).then_some(()));
         self.etcd.cluster.restart(2).expect("it starts");
         end(raftq)
+    }
+
+    fn post(&self, path: &str, body: &str) -> Value {
+        let mut curl = Command::new("curl");
+        curl.args([
+            "-sf",
+            "--noproxy",
+            "*",
+            "-d",
+            body,
+            &format!("{}/v3/{path}", self.etcd.url(0)),
+        ]);
+        let output = self.etcd.cluster.clients().inside(|| curl.output()).expect("a namespace");
+        serde_json::from_slice(&output.expect("curl").stdout).expect("JSON")
+    }
+
+    fn raise_alarm(&self) {
+        let member = &self.post("maintenance/status", "{}")["leader"];
+        let alarm = json!({ "action": "ACTIVATE", "alarm": "NOSPACE", "memberID": member });
+        self.post("maintenance/alarm", &alarm.to_string());
     }
 }
 
@@ -134,20 +155,7 @@ fn a_stop_ends_a_series_of_runs_and_leaves_no_key() {
 fn a_dry_run_changes_nothing_and_an_alarm_is_named() {
     let user = User::new(&[]);
     user.write("s.yaml", &harmless(&light(), "1s"));
-    let post = |path: &str, body: &str| {
-        let mut curl = Command::new("curl");
-        curl.args([
-            "-sf",
-            "--noproxy",
-            "*",
-            "-d",
-            body,
-            &format!("{}/v3/{path}", user.etcd.url(0)),
-        ]);
-        let output = user.etcd.cluster.clients().inside(|| curl.output()).expect("a namespace");
-        serde_json::from_slice::<serde_json::Value>(&output.expect("curl").stdout).expect("JSON")
-    };
-    let before = post("maintenance/status", "{}");
+    let before = user.post("maintenance/status", "{}");
     for (words, part) in [
         (&*format!("cut {ATTACH} --out out"), "after 8 s without a commit"),
         ("run s.yaml --attach URL", "at most 16 MB"),
@@ -161,15 +169,26 @@ fn a_dry_run_changes_nothing_and_an_alarm_is_named() {
         assert!(said.contains(": leader, healthy") && !said.contains("attached to"), "{said}");
         assert!(!user.path("runs").exists() && !user.path("out").exists(), "{said}");
     }
-    assert_eq!(post("maintenance/status", "{}")["raftIndex"], before["raftIndex"]);
+    assert_eq!(user.post("maintenance/status", "{}")["raftIndex"], before["raftIndex"]);
     user.assert_unharmed("the dry runs");
 
-    let alarm = json!({ "action": "ACTIVATE", "alarm": "NOSPACE", "memberID": before["leader"] });
-    post("maintenance/alarm", &alarm.to_string());
+    user.raise_alarm();
     let (code, said) = end(user.start(&format!("cut {ATTACH} --dry-run")));
     assert!(code == Some(5) && said.contains("it has the alarm NOSPACE"), "{said}");
     let (code, said) = end(user.start(&format!("cut {ATTACH} --for 300ms --allow-degraded")));
     assert!(code == Some(0) && said.contains("NOSPACE") && said.contains(" active"), "{said}");
+}
+
+#[test]
+fn an_alarm_just_before_the_end_is_reported() {
+    let user = User::new(&[]);
+    let rule = json!({ "name": "slow", "do": { "delay": "1ms" } });
+    user.write("r.yaml", &json!({ "require_steady_state": true, "rules": [rule] }));
+    let raftq = user.start_until(&format!("--rules r.yaml {ATTACH}"), "\"slow\" active");
+    user.raise_alarm();
+    raftq.signal(Signal::SIGINT).expect("it runs");
+    let (code, said) = end(raftq);
+    assert!(code == Some(2) && said.contains("it has the alarm NOSPACE"), "{said}");
 }
 
 #[test]

@@ -144,7 +144,6 @@ impl SteadyState {
 
     /// Ends the requests that have never succeeded.
     fn give_up_unread(&mut self) {
-        let no_response = || "no response".to_owned();
         if let Some(list) = self.watch.take_if(|_| !self.recorded.is_listed).map(|it| it.latest()) {
             let why = list.error.unwrap_or_else(no_response);
             self.unread.push(format!(
@@ -159,8 +158,7 @@ impl SteadyState {
         let has_failed =
             |it: &mut Polling<_>| it.responses().iter().all(|it| it.succeeded.is_none());
         if let Some(polling) = self.problems.take_if(has_failed) {
-            let why = polling.responses().into_iter().find_map(|it| it.last?.err());
-            let why = why.unwrap_or_else(no_response);
+            let why = polling.error().unwrap_or_else(no_response);
             self.unread.push(format!("raftq cannot ask the cluster about its health: {why}"));
         }
     }
@@ -291,13 +289,20 @@ impl SteadyState {
     #[must_use]
     pub fn losses(&self, since: Duration, optional: NodeBits) -> Option<String> {
         let latest = self.watch.as_ref().map(VoterWatch::latest);
+        // Nodes that may be down can cause any problem.
+        let problems = self.problems.as_ref().filter(|_| optional == 0);
+        let is_health_known = problems.is_none_or(|it| it.refresh(since));
         let all = self.health(since).losses_since(&self.recorded, optional);
         if !all.is_empty() {
             return Some(shown(&all.join(", and ")).into_owned());
         }
-        let unread = latest.filter(|it| it.voters.as_ref().is_none_or(|it| it.at < since))?;
-        let why = unread.error.unwrap_or("no response".into());
-        Some(format!("no node lists the members ({})", shown(&why)))
+        if let Some(unread) = latest.filter(|it| it.voters.as_ref().is_none_or(|it| it.at < since))
+        {
+            let why = unread.error.unwrap_or_else(no_response);
+            return Some(format!("no node lists the members ({})", shown(&why)));
+        }
+        let why = problems.filter(|_| !is_health_known)?.error().unwrap_or_else(no_response);
+        Some(format!("it does not report its health ({})", shown(&why)))
     }
 
     /// The learners that have got a vote, as from the autopilot of a new leader. No wait undoes it.
@@ -414,6 +419,10 @@ impl Unasked {
     pub(crate) fn refuse_degraded(&self, what: &str, allows: FaultFlags) -> Result<(), Error> {
         refuse(what, self.0.degradation(), allows)
     }
+}
+
+fn no_response() -> String {
+    "no response".into()
 }
 
 fn warning(health: &Health) -> Option<String> {

@@ -25,6 +25,8 @@ pub(super) struct Polled<T> {
     pub(super) node: Option<usize>,
     /// The last response; `None` before the first one.
     pub(super) last: Option<Result<Arc<T>, String>>,
+    /// When its request was sent.
+    asked: Duration,
     /// When the last successful request was sent.
     pub(super) succeeded: Option<Duration>,
     /// Whether raftq may not make the request. It is not repeated then: it would fill an audit log.
@@ -35,22 +37,25 @@ pub(super) struct Polled<T> {
 #[derive(Debug)]
 pub(super) struct Polling<T> {
     all: Vec<Arc<Mutex<Polled<T>>>>,
-    _alive: Sender<()>,
+    /// Each ends a pause of its thread.
+    wakers: Vec<Sender<()>>,
 }
 
 impl<T: Clone + Send + Sync + 'static> Polling<T> {
     /// Each node has a thread, so that one that hangs does not hide the others.
     pub(super) fn start(found: &Found, every: Duration, ask: Request<T>) -> Result<Self, Error> {
-        let (mut all, (alive, dropped)) = (Vec::new(), bounded(0));
+        let (mut all, mut wakers) = (Vec::new(), Vec::new());
         for (node, mut inspector) in found.inspectors()? {
             let polled = Arc::new(Mutex::new(Polled {
                 node,
                 last: None,
+                asked: Duration::ZERO,
                 succeeded: None,
                 is_denied: false,
             }));
             all.push(Arc::clone(&polled));
-            let dropped = dropped.clone();
+            let (waker, woken) = bounded(1);
+            wakers.push(waker);
             let thread =
                 std::thread::Builder::new().name("raftq-polling".into()).spawn(move || {
                     leave_signals_to_others();
@@ -60,12 +65,12 @@ impl<T: Clone + Send + Sync + 'static> Polling<T> {
                         let idle = if result.is_ok() { since(at) * IDLE_FACTOR } else { every };
                         own.succeeded = result.is_ok().then_some(at).or(own.succeeded);
                         own.is_denied = own.succeeded.is_none() && inspector.was_denied();
-                        own.last = Some(result.map(Arc::new));
+                        (own.last, own.asked) = (Some(result.map(Arc::new)), at);
                         let is_denied = own.is_denied;
                         drop(own);
                         let pause = idle.clamp(every, every * IDLE_FACTOR);
                         if is_denied
-                            || dropped.recv_timeout(pause) != Err(RecvTimeoutError::Timeout)
+                            || woken.recv_timeout(pause) == Err(RecvTimeoutError::Disconnected)
                         {
                             return;
                         }
@@ -73,7 +78,25 @@ impl<T: Clone + Send + Sync + 'static> Polling<T> {
                 });
             thread.map_err(|e| Error::new(format!("cannot start a thread ({e})")))?;
         }
-        Ok(Self { all, _alive: alive })
+        Ok(Self { all, wakers })
+    }
+
+    /// Whether a request from `since` on has succeeded, and each node that has ever responded has
+    /// had one. The others are asked at once. Does not wait.
+    pub(super) fn refresh(&self, since: Duration) -> bool {
+        let all = self.responses();
+        let is_stale = |it: &Polled<T>| it.asked < since;
+        for (_, waker) in all.iter().zip(&self.wakers).filter(|it| is_stale(it.0)) {
+            // It fails only if the thread has been woken already, or has ended.
+            let _ = waker.try_send(());
+        }
+        all.iter().any(|it| it.succeeded >= Some(since))
+            && !all.iter().any(|it| it.succeeded.is_some() && is_stale(it))
+    }
+
+    /// Why the last request of some node has failed.
+    pub(super) fn error(&self) -> Option<String> {
+        self.responses().into_iter().find_map(|it| it.last?.err())
     }
 
     pub(super) fn responses(&self) -> Vec<Polled<T>> {
