@@ -6,7 +6,7 @@ use raftq_harness::owner::Scratch;
 use raftq_testkit::network::Raftq;
 use raftq_testkit::{RAFTQ, cli};
 use serde_json::{Value, json};
-use std::net::TcpStream;
+use std::net::{SocketAddr, TcpStream};
 use std::process::Command;
 use std::time::Duration;
 
@@ -63,11 +63,15 @@ fn a_connection_around_a_partition_is_a_gap() {
     let etcd = raftq_testkit::etcd::Etcd::start(Topology::Namespaces);
     let spaces = etcd.cluster.namespaces();
     let client_port = (etcd.place(1).address, etcd.place(1).ports["client"]);
+    let peer_port = SocketAddr::from((etcd.place(1).address, etcd.place(1).ports["peer"]));
     let rules = "rules: [{ name: cut, between: [n1, rest], do: drop }]\n";
     for (dialler, code) in [(2, 0), (0, 2)] {
         let mut raftq = Raftq::start_with(&etcd.yaml(), spaces.clone(), None, rules, &["--json"]);
         raftq.await_line("rule \"cut\" active");
-        assert!(etcd.write(0, "k", "v", Duration::from_secs(1)).is_err(), "n1 is cut off");
+        // Two followers may have nothing to send, and then their link would have had no fault.
+        let limit = Duration::from_secs(1);
+        let refused = spaces[0].inside(|| TcpStream::connect_timeout(&peer_port, limit));
+        assert!(refused.expect("a namespace").is_err(), "n1 is cut off from n2");
         let connected = spaces[dialler].inside(|| TcpStream::connect(client_port));
         let _open = connected.expect("a namespace").expect("a connection");
         let ending = raftq.interrupt();
