@@ -134,7 +134,8 @@ fn dangers_are_named(lab: &Lab) {
     let rules = lab.file("cut.yaml", &format!("cluster: {}\nrules: [{cut}]", lab.cluster));
     let said = sh(&format!("{RAFTQ} rules load {rules} 2>&1 || true"));
     assert!(said.contains("preStop"), "{said}");
-    assert_eq!(raftq.interrupt().0, 0);
+    let (code, result, said) = raftq.interrupt();
+    assert_eq!(code, 0, "{said}\n{result:#}");
 
     let mut raftq = lab.start(&format!("--rules {rules} --disposable"));
     raftq.await_line("\"cut\" active");
