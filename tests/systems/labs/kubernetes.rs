@@ -129,11 +129,13 @@ fn dangers_are_named(lab: &Lab) {
     lab.await_health();
     let said = refusal("cut etcd-2 --statefulset etcd --fleet kubernetes", 4);
     assert!(said.contains("preStop") && said.contains("--disposable"), "{said}");
-    let raftq = lab.attach("{ name: slow, do: { delay: 1ms }, optional: true }");
+    let raftq = lab.attach("{ name: slow, do: { delay: 1ms } }");
     let cut = "{ name: cut, between: [etcd-2, rest], do: drop }";
     let rules = lab.file("cut.yaml", &format!("cluster: {}\nrules: [{cut}]", lab.cluster));
     let said = sh(&format!("{RAFTQ} rules load {rules} 2>&1 || true"));
     assert!(said.contains("preStop"), "{said}");
+    // No node is cut off, and raftq sees packets of each.
+    lab.await_health();
     let (code, result, said) = raftq.interrupt();
     assert_eq!(code, 0, "{said}\n{result:#}");
 
