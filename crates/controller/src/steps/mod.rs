@@ -151,9 +151,9 @@ impl Controller {
 
     /// Whether a step would take effect before an earlier one that it is meant to follow.
     fn would_overtake(&self, step: &Step) -> bool {
-        let Some(Act::Fault { fault, via, .. }) = &step.act else { return false };
+        let Some(Act::Fault { fault, .. }) = &step.act else { return false };
         let fault = self.records[self.steps.faults[*fault]].fault();
-        if via.is_some() || is_maintenance(fault.action) {
+        if is_request(fault.action) {
             return !self.is_in_force();
         }
         // A kill waits for its isolation, so a fault of the disk could meet the old process.
@@ -359,6 +359,11 @@ impl Controller {
 /// These calls leave the process alone, and are repeated if a fault interrupts them.
 const fn is_maintenance(action: ProcessAction) -> bool {
     matches!(action, ProcessAction::Compact | ProcessAction::Defragment)
+}
+
+/// Whether the cluster is asked to do it, which may be quicker than a new rule.
+fn is_request(action: ProcessAction) -> bool {
+    is_maintenance(action) || action.changes_members() || action == ProcessAction::Transfer
 }
 
 fn is_on_disk(fault: &Fault) -> bool {
