@@ -13,6 +13,8 @@ use raftq_attach::unlisted_members::UnlistedMembers;
 use raftq_common::Error;
 use raftq_common::time::Nanos;
 use raftq_kernel::firewall::bypass_check::Gap;
+use raftq_results::gap::Missing;
+use std::io;
 
 /// After this long a message was read from any cluster that is up: heartbeats come every second at
 /// least.
@@ -27,6 +29,7 @@ pub(super) struct PeriodicChecks {
     sockets_at: Nanos,
     unlisted: UnlistedMembers,
     fallback: Option<FallbackPorts>,
+    has_failed_to_list: bool,
     nodes_moved: bool,
     has_warned_of_no_messages: bool,
 }
@@ -74,7 +77,7 @@ impl PeriodicChecks {
         cx.add_gaps(self.unlisted.gaps(seconds));
         match self.fallback.as_ref().map_or(Ok(None), |it| it.gap(&cx.attached, seconds)) {
             Ok(gap) => cx.add_gaps(gap),
-            Err(e) => log::debug!("cannot look for further ports ({e})"),
+            Err(e) => self.warn_of_unlisted_sockets(cx, &e),
         }
         self.look_for_gaps(cx, None);
         if !is_interrupted || cx.t() >= FIRST_MESSAGE_MAX {
@@ -87,7 +90,7 @@ impl PeriodicChecks {
     }
 
     /// Looks at the sockets of the nodes while they still run, less and less often.
-    fn look_at_sockets(&mut self, cx: &Context<'_>) {
+    fn look_at_sockets(&mut self, cx: &mut Context<'_>) {
         self.sockets_at = cx.t() + cx.t();
         self.sockets.look(&cx.attached, &PeerTraffic::of(&cx.attached).unused_ports());
         // An experiment knows all members.
@@ -95,10 +98,24 @@ impl PeriodicChecks {
             return;
         }
         if let Err(e) = self.unlisted.look(&cx.attached) {
-            log::debug!("cannot look for further members ({e})");
+            self.warn_of_unlisted_sockets(cx, &e);
         }
         if self.fallback.is_none() && cx.run.controller.is_none() {
-            self.fallback = FallbackPorts::at_start(&cx.attached).ok();
+            match FallbackPorts::at_start(&cx.attached) {
+                Ok(ports) => self.fallback = Some(ports),
+                Err(e) => self.warn_of_unlisted_sockets(cx, &e),
+            }
+        }
+    }
+
+    fn warn_of_unlisted_sockets(&mut self, cx: &mut Context<'_>, why: &io::Error) {
+        if !std::mem::replace(&mut self.has_failed_to_list, true) {
+            let cause = format!(
+                "cannot list the sockets of the nodes ({why}), so a further member or a connection \
+                 around a fault would not be noticed; see `raftq doctor`, or set \
+                 `cluster.optional` to `any`"
+            );
+            cx.warn_of_gap(Missing::Node, cause);
         }
     }
 

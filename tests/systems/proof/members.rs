@@ -31,15 +31,16 @@ impl Etcd {
 
     #[track_caller]
     fn gives(&self, section: &Value, args: &[&str], wanted: i32, words: &str) {
+        self.command_gives(Command::new(RAFTQ).args(args), section, wanted, words);
+    }
+
+    #[track_caller]
+    fn command_gives(&self, raftq: &mut Command, section: &Value, wanted: i32, words: &str) {
         let rules = json!({ "cluster": section, "rules": [] });
         std::fs::write(self.directory.path().join("rules.yaml"), rules.to_string())
             .expect("a file");
-        let mut raftq = Command::new(RAFTQ);
-        raftq
-            .args(["--for=2s", "--rules=rules.yaml"])
-            .args(args)
-            .current_dir(self.directory.path());
-        let ended = self.cluster.clients().inside(|| cli::printed(&mut raftq));
+        raftq.args(["--for=2s", "--rules=rules.yaml"]).current_dir(self.directory.path());
+        let ended = self.cluster.clients().inside(|| cli::printed(raftq));
         let (code, out, err) = ended.expect("a namespace");
         assert!(code == Some(wanted) && err.contains(words), "{code:?}: {out}{err}");
     }
@@ -55,6 +56,36 @@ fn a_forgotten_member_is_found_without_a_protocol() {
         etcd.gives(&section, &[], 2, "which looks like a member");
         section["optional"] = "any".into();
         etcd.gives(&section, &[], 0, "");
+    }
+}
+
+/// Runs a command whose calls of `socket` fail for `NETLINK_SOCK_DIAG`, as on a kernel without it.
+const WITHOUT_SOCK_DIAG: &str = "
+import ctypes, errno, os, struct, sys
+LOAD, EQUALS, RETURN = 0x20, 0x15, 0x06
+program = [
+    (LOAD, 0, 0, 0), (EQUALS, 0, 5, int(sys.argv[1])),
+    (LOAD, 0, 0, 16), (EQUALS, 0, 3, 16),
+    (LOAD, 0, 0, 32), (EQUALS, 0, 1, 4),
+    (RETURN, 0, 0, 0x50000 | errno.EPROTONOSUPPORT), (RETURN, 0, 0, 0x7FFF0000),
+]
+code = ctypes.create_string_buffer(b''.join(struct.pack('HBBI', *it) for it in program))
+assert ctypes.CDLL(None).prctl(22, 2, struct.pack('HP', len(program), ctypes.addressof(code))) == 0
+os.execv(sys.argv[2], sys.argv[2:])
+";
+
+#[test]
+fn sockets_that_cannot_be_listed_are_a_gap() {
+    let etcd = Etcd::start(Topology::Namespaces);
+    let mut section = etcd.section();
+    section["nodes"].as_object_mut().expect("a map").remove("n3");
+    for (optional, code, words) in
+        [(json!("n1"), 2, "cannot list the sockets"), (json!("any"), 0, "")]
+    {
+        let mut raftq = Command::new("python3");
+        raftq.args(["-c", WITHOUT_SOCK_DIAG, &nix::libc::SYS_socket.to_string(), RAFTQ]);
+        section["optional"] = optional;
+        etcd.command_gives(&mut raftq, &section, code, words);
     }
 }
 
