@@ -76,7 +76,8 @@ impl UserCluster {
     #[must_use]
     pub fn warnings(&self, table: &Table) -> Vec<String> {
         let unasked = self.unasked(table).map(|it| it.warnings(table, self.found.as_deref()));
-        self.steady.iter().flat_map(|it| it.warnings()).chain(unasked.unwrap_or_default()).collect()
+        let steady = self.steady.iter().flat_map(|it| it.warnings());
+        steady.chain(unasked.unwrap_or_default()).chain(self.pods.warning()).collect()
     }
 
     fn unasked(&self, table: &Table) -> Option<&Unasked> {

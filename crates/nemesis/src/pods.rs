@@ -14,12 +14,18 @@ use serde_json::Value;
 
 /// The pods of a cluster before the first fault.
 #[derive(Debug, Default)]
-pub struct Pods(Vec<Pod>);
+pub struct Pods {
+    all: Vec<Pod>,
+    /// Why one of them could not be read.
+    unread: Option<String>,
+}
 
 #[derive(Debug, PartialEq, Eq)]
 struct Pod {
     /// `NAMESPACE/NAME`.
     name: String,
+    /// A pod that replaces it has another one.
+    uid: Value,
     restarts: u64,
     /// Whether it has a liveness probe that may depend on its peers.
     is_probed: bool,
@@ -31,20 +37,28 @@ impl Pods {
     /// Reads those of the nodes that raftq has found through the API of Kubernetes.
     pub(super) fn look(nodes: &[Node]) -> Self {
         let has_api = pinned::has_context() || kubernetes::is_inside();
-        Self(
-            nodes
-                .iter()
-                .filter_map(Node::container)
-                .filter(|_| has_api)
-                .filter_map(Pod::read)
-                .collect(),
-        )
+        let names = nodes.iter().filter_map(Node::container).filter(|_| has_api);
+        let mut pods = Self::default();
+        for pod in names.filter_map(Pod::read) {
+            match pod {
+                Ok(pod) => pods.all.push(pod),
+                Err(why) => pods.unread = Some(why),
+            }
+        }
+        pods
+    }
+
+    /// What the user has to know before the first fault.
+    #[must_use]
+    pub fn warning(&self) -> Option<String> {
+        let why = self.unread.as_ref()?;
+        Some(format!("{why}, so it does not know what a failed liveness probe would cause"))
     }
 
     /// Refuses a table whose faults may make the kubelet take a member out of the cluster.
     pub(super) fn admit(&self, table: &Table, allows: FaultFlags) -> Result<(), Error> {
         let is_felt = table.rules.iter().any(may_cut) || !table.faults.is_empty();
-        let pod = self.0.iter().find(|it| it.leaves && is_felt && !allows.is_disposable());
+        let pod = self.all.iter().find(|it| it.leaves && is_felt && !allows.is_disposable());
         pod.map_or(Ok(()), |pod| {
             let why = format!(
                 "a fault may fail the liveness probe of {}, whose preStop hook seems to take the \
@@ -61,7 +75,7 @@ impl Pods {
     #[must_use]
     pub fn lasting_effects(&self) -> Option<String> {
         let names: Vec<_> =
-            self.0.iter().filter(|it| it.is_probed).map(|it| shown(&it.name)).collect();
+            self.all.iter().filter(|it| it.is_probed).map(|it| shown(&it.name)).collect();
         let names = Some(names.join(", ")).filter(|it| !it.is_empty())?;
         Some(format!("the kubelet restarts a container whose liveness probe fails, as in {names}"))
     }
@@ -69,14 +83,8 @@ impl Pods {
     /// A warning for each pod that the kubelet has restarted since. Not if the rules end nodes.
     #[must_use]
     pub fn restarts(&self, ends_nodes: bool) -> Vec<String> {
-        let restarted = |before: &Pod| {
-            let count = Pod::read(&before.name)?.restarts.checked_sub(before.restarts)?;
-            let times = if count == 1 { "once".into() } else { format!("{count} times") };
-            let why =
-                if before.is_probed { ", perhaps because its liveness probe failed" } else { "" };
-            (count > 0).then(|| format!("{} was restarted {times}{why}", shown(&before.name)))
-        };
-        self.0.iter().filter(|_| !ends_nodes).filter_map(restarted).collect()
+        let restarted = |before: &Pod| before.change(Pod::read(&before.name)?);
+        self.all.iter().filter(|_| !ends_nodes).filter_map(restarted).collect()
     }
 }
 
@@ -87,10 +95,26 @@ pub fn ends_nodes(table: &Table) -> bool {
 }
 
 impl Pod {
-    fn read(name: &str) -> Option<Self> {
+    /// `None` if that is the name of a container.
+    fn read(name: &str) -> Option<Result<Self, String>> {
         let (namespace, own) = name.split_once('/')?;
         let pod = kubernetes::request("get", &format!("/api/v1/namespaces/{namespace}/pods/{own}"));
-        Some(Self::of(name, &pod.ok()?))
+        let unread = |e: Error| shown(&format!("raftq cannot read {name} ({})", e.message)).into();
+        Some(pod.map(|pod| Self::of(name, &pod)).map_err(unread))
+    }
+
+    /// What has happened to it until now, as a sentence.
+    fn change(&self, now: Result<Self, String>) -> Option<String> {
+        let name = shown(&self.name);
+        let times = match now.map(|it| (it.uid, it.restarts.saturating_sub(self.restarts))) {
+            Err(why) => return Some(format!("{why}, so it may have been restarted")),
+            Ok((uid, _)) if uid != self.uid => return Some(format!("{name} was replaced")),
+            Ok((_, 0)) => return None,
+            Ok((_, 1)) => "once".into(),
+            Ok((_, count)) => format!("{count} times"),
+        };
+        let why = if self.is_probed { ", perhaps because its liveness probe failed" } else { "" };
+        Some(format!("{name} was restarted {times}{why}"))
     }
 
     fn of(name: &str, pod: &Value) -> Self {
@@ -103,6 +127,7 @@ impl Pod {
         let statuses = items(&pod["status"]["containerStatuses"]);
         Self {
             name: name.to_owned(),
+            uid: pod["metadata"]["uid"].clone(),
             restarts: statuses.iter().filter_map(|it| it["restartCount"].as_u64()).sum(),
             is_probed: !probed.is_empty(),
             leaves: probed.iter().any(|it| seems_to_leave(&it["lifecycle"]["preStop"].to_string())),
@@ -114,6 +139,22 @@ impl Pod {
 mod tests {
     use super::*;
     use serde_json::json;
+
+    #[test]
+    fn only_the_same_pod_without_a_restart_gives_no_warning() {
+        let pod = |uid: &str, restarts: u64| {
+            let status = json!({ "containerStatuses": [{ "restartCount": restarts }] });
+            Pod::of("a/b", &json!({ "metadata": { "uid": uid }, "status": status }))
+        };
+        for (now, expected) in [
+            (Ok(pod("x", 2)), None),
+            (Ok(pod("x", 3)), Some("a/b was restarted once")),
+            (Ok(pod("y", 0)), Some("a/b was replaced")),
+            (Err("unread".into()), Some("unread, so it may have been restarted")),
+        ] {
+            assert_eq!(pod("x", 2).change(now).as_deref(), expected);
+        }
+    }
 
     #[test]
     fn a_hook_is_dangerous_only_if_a_probe_can_trigger_it() {

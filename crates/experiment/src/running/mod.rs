@@ -81,6 +81,7 @@ impl Running {
             .steady
             .as_ref()
             .map_or_else(|| vec![unanswered(&running.found)], |it| it.warnings().collect());
+        warnings.extend(user.pods.warning());
         for quota in running.found.free_space() {
             match quota {
                 Ok(bytes) => wanted.budget.fit(bytes)?,

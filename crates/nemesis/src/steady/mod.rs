@@ -85,6 +85,8 @@ pub struct SteadyState {
     unread: Vec<String>,
     /// What each node finds wrong with the cluster, if that can be read.
     problems: Option<Polling<HealthReport>>,
+    /// How many nodes have reported that before the first fault.
+    reporters: usize,
     quorum: OnceLock<Polling<()>>,
     lag: Mutex<Lag>,
     groups: Mutex<Groups>,
@@ -104,9 +106,19 @@ impl SteadyState {
         let problems = || Polling::start(found, HEALTH_EVERY, Inspector::health);
         let problems = adapter.asks_for_health().then(problems).transpose()?;
         let (found, began) = (Arc::clone(found), now());
-        let (unread, quorum, lag, groups, closed, recorded) = Default::default();
-        let mut state =
-            Self { found, watch, unread, problems, quorum, lag, groups, closed, recorded };
+        let (unread, reporters, quorum, lag, groups, closed, recorded) = Default::default();
+        let mut state = Self {
+            found,
+            watch,
+            unread,
+            problems,
+            reporters,
+            quorum,
+            lag,
+            groups,
+            closed,
+            recorded,
+        };
         loop {
             state.found.check_one_cluster()?;
             state.look_at_ports();
@@ -155,9 +167,8 @@ impl SteadyState {
         if !self.recorded.is_listed {
             self.recorded.absent = listening::idle_siblings(self.found.nodes().unwrap_or(&[]));
         }
-        let has_failed =
-            |it: &mut Polling<_>| it.responses().iter().all(|it| it.succeeded.is_none());
-        if let Some(polling) = self.problems.take_if(has_failed) {
+        self.reporters = self.problems.as_ref().map_or(0, Polling::successes);
+        if let Some(polling) = self.problems.take_if(|_| self.reporters == 0) {
             let why = polling.error().unwrap_or_else(no_response);
             self.unread.push(format!("raftq cannot ask the cluster about its health: {why}"));
         }
@@ -291,7 +302,7 @@ impl SteadyState {
         let latest = self.watch.as_ref().map(VoterWatch::latest);
         // Nodes that may be down can cause any problem.
         let problems = self.problems.as_ref().filter(|_| optional == 0);
-        let is_health_known = problems.is_none_or(|it| it.refresh(since));
+        let is_health_known = problems.is_none_or(|it| it.refresh(since, self.reporters));
         let all = self.health(since).losses_since(&self.recorded, optional);
         if !all.is_empty() {
             return Some(shown(&all.join(", and ")).into_owned());
@@ -320,7 +331,8 @@ impl SteadyState {
         self.found.adapter().promotes_within().filter(|_| has_learner)
     }
 
-    /// The same as `promotions`, after the time that one may take.
+    /// The same as `promotions`, after the time that one may take. If that wait is given up, the
+    /// sentence says so.
     fn await_promotions(
         &self,
         optional: NodeBits,
@@ -330,7 +342,10 @@ impl SteadyState {
         if let Some(limit) = self.promotes_within() {
             say(&format!("waiting up to {} s: a learner may get a vote", limit.as_secs()));
             let deadline = Deadline::after(limit);
-            while self.promotions(optional).is_none() && !deadline.passed() && !gives_up() {
+            while self.promotions(optional).is_none() && !deadline.passed() {
+                if gives_up() {
+                    return Some("a learner may still get a vote; raftq did not wait".into());
+                }
                 pause(STEP);
             }
         }

@@ -81,17 +81,20 @@ impl<T: Clone + Send + Sync + 'static> Polling<T> {
         Ok(Self { all, wakers })
     }
 
-    /// Whether a request from `since` on has succeeded, and each node that has ever responded has
-    /// had one. The others are asked at once. Does not wait.
-    pub(super) fn refresh(&self, since: Duration) -> bool {
+    /// How many nodes have ever responded with a success.
+    pub(super) fn successes(&self) -> usize {
+        self.responses().iter().filter(|it| it.succeeded.is_some()).count()
+    }
+
+    /// Whether the responses are complete from `since` on, as [`are_complete`] says. The nodes that
+    /// have had no request since then are asked at once. Does not wait.
+    pub(super) fn refresh(&self, since: Duration, successes: usize) -> bool {
         let all = self.responses();
-        let is_stale = |it: &Polled<T>| it.asked < since;
-        for (_, waker) in all.iter().zip(&self.wakers).filter(|it| is_stale(it.0)) {
+        for (_, waker) in all.iter().zip(&self.wakers).filter(|it| it.0.asked < since) {
             // It fails only if the thread has been woken already, or has ended.
             let _ = waker.try_send(());
         }
-        all.iter().any(|it| it.succeeded >= Some(since))
-            && !all.iter().any(|it| it.succeeded.is_some() && is_stale(it))
+        are_complete(&all, since, successes)
     }
 
     /// Why the last request of some node has failed.
@@ -104,5 +107,39 @@ impl<T: Clone + Send + Sync + 'static> Polling<T> {
             .iter()
             .map(|it| it.lock().unwrap_or_else(PoisonError::into_inner).clone())
             .collect()
+    }
+}
+
+/// Whether so many requests from `since` on have succeeded, and each node that has ever responded
+/// has had one. Not each of those has to succeed: in some systems only the leader responds.
+fn are_complete<T>(all: &[Polled<T>], since: Duration, successes: usize) -> bool {
+    all.iter().filter(|it| it.succeeded >= Some(since)).count() >= successes
+        && all.iter().all(|it| it.succeeded.is_none() || it.asked >= since)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn as_many_nodes_have_to_respond_as_before() {
+        let node = |(asked, succeeded): (u64, Option<u64>)| Polled::<()> {
+            node: None,
+            last: None,
+            asked: Duration::from_secs(asked),
+            succeeded: succeeded.map(Duration::from_secs),
+            is_denied: false,
+        };
+        let (fresh, failing, stale, never) = ((6, Some(6)), (6, Some(1)), (1, Some(1)), (6, None));
+        for (nodes, before, expected) in [
+            ([fresh, fresh, fresh], 3, true),
+            ([fresh, fresh, failing], 3, false),
+            ([fresh, fresh, never], 2, true),
+            ([fresh, failing, never], 1, true),
+            ([fresh, stale, never], 1, false),
+        ] {
+            let found = are_complete(&nodes.map(node), Duration::from_secs(5), before);
+            assert_eq!(found, expected, "{nodes:?}");
+        }
     }
 }
