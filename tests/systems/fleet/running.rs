@@ -73,9 +73,16 @@ fn a_member_that_the_file_does_not_list_is_named() {
     let fleet = Fleet::new(3);
     let _etcd = Etcd::start_with(&fleet, &QUICK);
     let cluster = "cluster: { nodes: { n1: 10.77.0.1:2380, n2: 10.77.0.2:2380 } }";
+    let rules = "rules: [{ name: cut, between: [n1, rest], do: drop }]";
+    let mut raftq = fleet.control(cluster, rules, &["--json"]);
+    raftq.await_active("cut");
     // If n3 leads, the others may have nothing to send to each other.
-    let rules = "rules: [{ between: [n1, rest], do: drop, for: 1s, optional: true }]";
-    let ended = fleet.control(cluster, rules, &["--json"]).end();
+    let request = ["curl", "-sm1", "--noproxy", "*", "10.77.0.2:2380/version"];
+    let status = fleet.hosts[0].start("request", &request).wait(LIMIT).expect("it ends");
+    assert!(!status.success(), "n1 is cut off from n2");
+    let ended = raftq.interrupt();
     ended.must_be_clean(2);
+    let gaps = ended.json["gaps"].as_array().expect("a list");
+    assert!(gaps.iter().all(|it| it["missing"] == "node"), "{ended}");
     assert!(ended.json["gaps"].to_string().contains("connected to 10.77.0.3:2380"), "{ended}");
 }
