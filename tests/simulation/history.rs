@@ -85,6 +85,8 @@ pub(crate) struct JobRecord {
     pub(crate) ordered: Ms,
     pub(crate) done: Ms,
     pub(crate) result: JobEnd,
+    /// The names of the rules that packets met when it was ordered.
+    pub(crate) active_rules: Vec<String>,
     /// The node's process afterwards, if that was seen.
     pub(crate) leaves: Option<Process>,
 }

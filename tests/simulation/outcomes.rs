@@ -153,3 +153,15 @@ fn a_hold_with_a_role_waits_for_the_same_rule_after_a_load() {
     let first = history.packets.iter().find(|packet| packet.from == 0 && packet.sent > 500);
     assert_eq!(first.and_then(|packet| packet.arrived), Some(4_000), "{history}");
 }
+
+#[test]
+fn a_pause_without_a_length_needs_some_time_before_the_end() {
+    let with_steps = |length: &str| {
+        let rule = "{ node: n3, do: pause, at: 4s }";
+        run(&format!(
+            "mode run\nfile {{ rules: [{rule}], steps: [{{ do: drop, for: {length} }}] }}"
+        ))
+    };
+    must_name(&with_steps("1s"), 2, "began only when the run ended");
+    assert_eq!(with_steps("5s").exit_code, 0);
+}

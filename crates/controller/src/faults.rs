@@ -40,6 +40,11 @@ pub(super) fn stops_process(action: ProcessAction) -> bool {
     matches!(action, ProcessAction::Kill | ProcessAction::Crash | ProcessAction::Stop)
 }
 
+/// Unlike a kill, these leave no trace when they are undone.
+pub(super) fn needs_time(action: ProcessAction) -> bool {
+    action == ProcessAction::Pause || (action.impairs_host() && action.undone_by().is_some())
+}
+
 impl Controller {
     /// Opens an activation on nodes. If its action needs an isolation, that is ordered first.
     pub(super) fn start_fault(&mut self, id: RuleId, activation: Activation) -> u32 {

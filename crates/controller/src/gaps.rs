@@ -1,13 +1,17 @@
 //! What was planned and not done, as a function of the records.
 
 use super::activation::{Activation, Cause, End, Shortfall, Target};
+use super::faults::needs_time;
 use super::record::{Missed, Origin, Presence, Record, Switch};
-use super::{Controller, Ending};
+use super::{Controller, Ending, Mode};
 use raftq_common::time::Nanos;
 use raftq_results::gap::{Gap, Missing};
 
 /// The next step that fits every shortfall.
 const OPTIONAL: &str = "`optional: true` allows that";
+
+/// A pause or a fault of a host that is shorter has tested nothing.
+const MOMENT: Nanos = Nanos::from_millis(50);
 
 impl Controller {
     /// The gaps so far. Those about what never came appear only once the run has ended.
@@ -49,7 +53,24 @@ impl Controller {
             let cause = format!("`{name}` did not act {times} of the times that it was added");
             return Some(self.gap_of_run(Missing::Match, &cause));
         }
-        by_activation().or_else(|| self.missed(record)).or_else(|| self.left_out(record))
+        by_activation()
+            .or_else(|| self.began_at_the_end(record))
+            .or_else(|| self.missed(record))
+            .or_else(|| self.left_out(record))
+    }
+
+    /// The gap of a fault without a length that got no time, and has left no trace.
+    fn began_at_the_end(&self, record: &Record) -> Option<Gap> {
+        let [only] = &record.closed[..] else { return None };
+        let (since, (until, by)) = (only.since?, only.end?);
+        let is_brief = by == End::RunOver && !only.is_finite() && until < since + MOMENT;
+        let is_excused = record.origin == Origin::Client
+            || self.is_interrupted()
+            || self.setup.mode == Mode::Embedded;
+        (is_brief && needs_time(record.spec.fault.as_ref()?.action) && !is_excused).then(|| {
+            let what = "began only when the run ended, and has no `for`";
+            self.counted_gap(record, Missing::Fault, what, (since.min(until), until))
+        })
     }
 
     /// The gap of a partition that was not tight, because a hold came first.

@@ -19,6 +19,9 @@ pub(super) struct Mix {
     /// The chance of `--for`, and that of Ctrl-C.
     pub(super) limits: u32,
     pub(super) rules: usize,
+    /// The chance of steps, and the share of those that do not wait.
+    pub(super) steps: u32,
+    pub(super) hasty_steps: u32,
     /// Whether the rules name groups in place of nodes and roles.
     pub(super) has_groups: bool,
     pub(super) inputs: Vec<Kind>,
@@ -66,7 +69,7 @@ impl Mix {
         let (mix, few) = (Self::of_anything(random), random.usize(1..3));
         let [load, switch, event]: [Kind; 3] =
             [Generator::load, Generator::switch, Generator::event];
-        match random.u32(0..12) {
+        match random.u32(0..13) {
             // Edits of active rules on packets.
             0 => {
                 let edits = vec![Changed, Changed, Changed, Retimed, Removed];
@@ -103,6 +106,8 @@ impl Mix {
                 let inputs = vec![load, load, load, event];
                 Self { has_groups: true, conditions: 0, races: 0, rules: few, inputs, edits, ..mix }
             }
+            // Steps that follow each other at once.
+            7 => Self { steps: 100, hasty_steps: 70, faults: 65, inputs: vec![event], ..mix },
             _ => mix,
         }
     }
@@ -123,6 +128,8 @@ impl Mix {
             races: pick(&[0, 0, 10, 50]),
             limits: 55,
             rules: pick(&[1, 1, 2, 2, 3, 3, 5]) as usize,
+            steps: 15,
+            hasty_steps: 25,
             has_groups: false,
             inputs,
             edits,

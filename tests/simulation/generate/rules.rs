@@ -47,7 +47,8 @@ impl Generator {
             file[self.pick(&["groups", "nodes"])] = parse("{ pair: [n2, n3] }");
         }
         self.files = vec![file.clone()];
-        let has_steps = self.mode != Mode::Exec && !self.mix.has_groups && self.chance(15);
+        let has_steps =
+            self.mode != Mode::Exec && !self.mix.has_groups && self.chance(self.mix.steps);
         let has_few = has_steps || self.mode == Mode::Exec;
         let count = if has_few { self.pick(&[0, 0, 1]) } else { self.mix.rules };
         file["rules"] = (0..count).map(|_| self.rule()).collect();
@@ -251,8 +252,10 @@ impl Generator {
         if self.chance(10) {
             step["optional"] = true.into();
         }
-        match self.random.u32(0..12) {
-            0..=2 => return step,
+        if self.chance(self.mix.hasty_steps) {
+            return step;
+        }
+        match self.random.u32(3..12) {
             3 | 4 => step["until"] = self.event_word().into(),
             5 | 6 => step["until"] = parse(self.pick(&CONDITIONS[3..6]).0),
             7 if is_experiment => step[self.pick(&["until", "expect"])] = "commit".into(),

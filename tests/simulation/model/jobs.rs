@@ -59,12 +59,16 @@ impl Model<'_> {
 
     pub(super) fn check_jobs(&mut self) {
         let history = self.history;
-        for r in 0..self.rules.len() {
-            if !self.is_instant(&self.rules[r].spec) {
-                for it in self.rules[r].activations.clone() {
-                    it.jobs.iter().for_each(|job| self.check_undo(r, *job, it.end));
-                }
+        let mut faults = Vec::new();
+        for (r, rule) in self.rules.iter().enumerate().filter(|it| !self.is_instant(&it.1.spec)) {
+            for it in &rule.activations {
+                faults.extend(it.jobs.iter().map(|job| (r, *job, it.end)));
             }
+        }
+        // Of two that are alike, the one that ends first takes the first undo.
+        faults.sort_by_key(|(.., end)| end.hi);
+        for (r, job, end) in faults {
+            self.check_undo(r, job, end);
         }
         for (i, job) in history.jobs.iter().enumerate() {
             if !self.claimed[i] && !self.is_lost(job.ordered) {
@@ -150,7 +154,8 @@ impl Model<'_> {
         let own = &self.history.jobs[job];
         let when =
             Span::new(end.lo.min(self.closing.lo), self.awake(end.hi.max(own.done)) + self.margin);
-        let when = if end.lo <= own.done { Span::new(own.ordered, when.hi) } else { when };
+        let earliest = if end.lo <= own.done { own.ordered } else { when.lo.max(own.ordered) };
+        let when = Span::new(earliest, when.hi);
         if let Some(undo) = self.unclaimed(own.action, own.node, true, when) {
             self.claimed[undo] = true;
         } else if self.needs_undo(own)

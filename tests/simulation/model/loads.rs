@@ -184,6 +184,9 @@ impl Model<'_> {
         (rule.switch, rule.was_switched, old.was_edited) = (old.switch, old.was_switched, true);
         rule.allowance += u64::from(old.switch == To::On);
         rule.events = if spec.fault.is_none() { old.events } else { 0 };
+        if spec.fault.or(old.spec.fault).is_none() {
+            rule.former_activations = old.former_activations + old.activations.len();
+        }
         let is_alike = spec.fault.is_some() == old.spec.fault.is_some()
             && spec.written["on"] == old.spec.written["on"];
         let goes_on = spec.fault.is_none() && active.is_some();

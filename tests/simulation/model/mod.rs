@@ -17,6 +17,7 @@ mod ending;
 mod groups;
 mod jobs;
 mod loads;
+mod order;
 mod packets;
 mod result;
 mod span;
@@ -50,6 +51,8 @@ pub(crate) enum Property {
     Group,
     /// Each request gets one reply, which is a refusal only where the manual says so.
     Reply,
+    /// No step acts on a node before the earlier ones are in force.
+    Order,
     EndsEarly,
     EndsLate,
     /// The result names each rule that has not done what was planned.
@@ -101,6 +104,8 @@ struct Rule {
     on_until: Option<Span>,
     was_switched: bool,
     was_edited: bool,
+    /// How often it was active on packets before a load changed what it does.
+    former_activations: usize,
     /// Scheduled starts before this time are dealt with.
     cursor: Ms,
     /// How many events have counted.
@@ -367,6 +372,7 @@ impl Rule {
             on_until: None,
             was_switched: false,
             was_edited: false,
+            former_activations: 0,
             cursor: since,
             events: 0,
             last_event: -NEVER,

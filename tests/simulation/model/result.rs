@@ -6,7 +6,7 @@ use super::switches::EVIDENCE_MAX;
 use super::{Activation, Model, Origin, Property, Rule};
 use crate::history::{JobEnd, NEVER, Sent};
 use crate::script::{Input, Ms};
-use crate::vocabulary::{Effect, Selects};
+use crate::vocabulary::{Effect, Harm, Selects};
 use raftq_control::api::To;
 use raftq_results::gap::{Gap, Missing};
 
@@ -222,6 +222,9 @@ impl Model<'_> {
                 let is_clipped =
                     spec.has("in") && (it.start + it.length).hi > spec.until() + 2 * self.margin;
                 all.push((Truth::of(is_clipped, false), "was cut short by its phase"));
+                let needs_time = matches!(spec.fault, Some((_, Harm::Pauses | Harm::Impairs)));
+                let is_last = it.end.hi == NEVER && it.start.hi + SHORT_MAX > self.closing.lo;
+                all.push((Truth::of(needs_time && is_last, false), "began when the run ended"));
             }
         }
         all.into_iter().rev().max_by_key(|it| it.0).expect("there are some")

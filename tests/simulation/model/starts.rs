@@ -46,10 +46,11 @@ impl Model<'_> {
             end: Span::at(spec.until()),
             length: if planned.hi < NEVER { Span::at(planned.hi - t) } else { Span::NEVER },
             is_counted: spec.is_finite()
-                || self.rules[r]
-                    .activations
-                    .iter()
-                    .all(|it| spec.is_triggered() && it.jobs.is_empty()),
+                || (self.rules[r].former_activations == 0
+                    && self.rules[r]
+                        .activations
+                        .iter()
+                        .all(|it| spec.is_triggered() && it.jobs.is_empty())),
             ..Activation::default()
         };
         if !spec.is_plain() {

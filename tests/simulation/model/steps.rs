@@ -28,7 +28,7 @@ pub(super) struct Steps {
     /// How many waits were checked.
     waits: usize,
     /// The rules that have begun since the last wait.
-    fresh: Vec<usize>,
+    pub(super) fresh: Vec<usize>,
 }
 
 impl Default for Steps {
@@ -99,13 +99,16 @@ impl Model<'_> {
             return None;
         }
         if let Some(name) = step["end"].as_str().or((step == "heal").then_some("all")) {
-            self.end_steps(name, now);
+            for r in self.end_steps(name, now) {
+                self.check_order_of_end(r);
+            }
         }
         (self.steps.roles.leader, self.steps.roles.current) = (leader, leader);
         if step.get("let").is_some() {
             self.steps.roles.old = leader;
         }
         let in_force = rule.map_or(Some(now.lo), |r| self.begin_step(r, now))?;
+        rule.inspect(|r| self.check_order_of_start(*r));
         self.steps.fresh.extend(rule);
         let Some(expected) = self.wait_of(step, now, in_force) else { return Some(now) };
         self.steps.fresh.clear();
@@ -170,12 +173,15 @@ impl Model<'_> {
         (0..jobs.len()).filter(is_busy).fold(0, |all, i| all | 1 << jobs[i].node)
     }
 
-    fn end_steps(&mut self, name: &str, when: Span) {
-        for r in self.steps.rules.clone() {
-            if name == "all" || self.rules[r].spec.name == name {
-                self.end_step(r, when);
-            }
+    /// Returns the rules that were in force.
+    fn end_steps(&mut self, name: &str, when: Span) -> Vec<usize> {
+        let mut named = self.steps.rules.clone();
+        named.retain(|r| name == "all" || self.rules[*r].spec.name == name);
+        let open = named.iter().copied().filter(|r| self.rules[*r].is_open()).collect();
+        for r in named {
+            self.end_step(r, when);
         }
+        open
     }
 
     fn end_step(&mut self, r: usize, when: Span) {

@@ -26,6 +26,8 @@ const COUNT_EVERY: Ms = 250;
 
 pub(super) struct Datapath {
     engine: Engine,
+    /// The table that it has adopted last.
+    table: Arc<Table>,
     orders: Inbox<Order>,
     reports: Post<Report>,
     late_orders: VecDeque<(Ms, Order)>,
@@ -60,7 +62,7 @@ impl Datapath {
         let attached = Remote {
             counters: Arc::clone(remote.as_ref().map_or(engine.counters(), |it| it.counters())),
             arrived: Arc::new(Arrived::new(table.links())),
-            table,
+            table: Arc::clone(&table),
             reason: "simulated".into(),
             urgency: Urgency::Ordinary,
             flavour: Flavour::Nft,
@@ -77,6 +79,7 @@ impl Datapath {
         };
         let datapath = Self {
             engine,
+            table,
             orders,
             reports,
             late_orders: VecDeque::new(),
@@ -96,6 +99,11 @@ impl Datapath {
         let order = self.late_orders.front().map_or(NEVER, |it| it.0);
         let report = self.late_reports.front().map_or(NEVER, |it| it.0);
         engine.min(order).min(report).min(self.next_count)
+    }
+
+    pub(super) fn active_rules(&self) -> Vec<String> {
+        let name = |rule: u16| self.table.rules[usize::from(rule)].name.clone();
+        self.engine.active_rules().into_iter().map(name).collect()
     }
 
     pub(super) fn take_orders(&mut self, now: Ms) {
@@ -152,6 +160,7 @@ impl Datapath {
     }
 
     fn adopt(&mut self, plan: Box<Prepared>, now: Nanos) -> Box<Prepared> {
+        self.table = Arc::clone(plan.table());
         let Some(former) = &mut self.remote else { return self.engine.adopt(plan, now) };
         let table = Arc::new(Table::clone(plan.table()));
         self.engine.adopt(Prepared::new(table, Some(former.table()), |_| false), now);

@@ -90,7 +90,13 @@ impl Nodes {
         can_lead
     }
 
-    pub(super) fn order(&mut self, now: Ms, job: &Job, history: &mut History) {
+    pub(super) fn order(
+        &mut self,
+        now: Ms,
+        job: &Job,
+        active_rules: Vec<String>,
+        history: &mut History,
+    ) {
         let is_before = |other: &Job| {
             other.lane() == job.lane() || (other.by_runtime && other.restores() && !job.heals())
         };
@@ -106,6 +112,7 @@ impl Nodes {
             keeps_down,
             ordered: now,
             done,
+            active_rules,
             ..JobRecord::default()
         });
     }

@@ -221,9 +221,10 @@ impl Healer for HealedAt {
 
 impl Jobs for Shared {
     fn order(&mut self, jobs: &[Job]) {
-        let World { nodes, now, history, .. } = &mut *self.lock();
+        let World { nodes, now, history, datapath, .. } = &mut *self.lock();
         for job in jobs {
-            nodes.order(*now, job, history);
+            let active_rules = datapath.as_ref().map(Datapath::active_rules).unwrap_or_default();
+            nodes.order(*now, job, active_rules, history);
         }
     }
 

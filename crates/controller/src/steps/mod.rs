@@ -9,6 +9,7 @@ mod waits;
 
 use super::activation::{Activation, Binding, Cause, End, Plan, State, Target};
 use super::binding::choice;
+use super::faults::needs_time;
 use super::job::Job;
 use super::overlap::Outage;
 use super::record::{Records, RuleId};
@@ -149,15 +150,29 @@ impl Controller {
         }
     }
 
-    /// Whether a step would take effect before an earlier one that it is meant to follow.
+    /// Whether a step would take effect before an earlier one. Rules and isolations pass through
+    /// the verdict loop in order, while a job goes straight to its node.
     fn would_overtake(&self, step: &Step) -> bool {
-        let Some(Act::Fault { fault, .. }) = &step.act else { return false };
-        let fault = self.records[self.steps.faults[*fault]].fault();
-        if is_request(fault.action) {
+        let action = match step.act {
+            Some(Act::Fault { fault, .. }) => {
+                Some(self.records[self.steps.faults[fault]].fault().action)
+            }
+            _ => None,
+        };
+        if action.is_some_and(is_request) {
             return !self.is_in_force();
         }
-        // A kill waits for its isolation, so a fault of the disk could meet the old process.
-        is_on_disk(fault) && self.is_isolating()
+        let acts = |are_ended: bool| {
+            let open = self.steps.open.iter().filter(move |it| step.ends.contains(it) == are_ended);
+            open.filter_map(|index| self.steps.file.steps.all[*index].act.as_ref())
+        };
+        let orders_job = action.is_some_and(|it| !it.silences())
+            || acts(true).any(|act| matches!(act, Act::Fault { .. }));
+        let is_on_its_way = |act: &Act| {
+            let Act::Rule(rule, _) = act else { return false };
+            self.records[self.steps.rules[*rule]].open.iter().any(|it| it.state == State::Ordered)
+        };
+        orders_job && (self.is_isolating() || acts(false).any(is_on_its_way))
     }
 
     /// Whether all activations that have started apply to packets and hosts.
@@ -337,11 +352,8 @@ impl Controller {
     }
 
     fn end_fault(&mut self, id: RuleId, step: usize) {
-        // Unlike a kill, these leave no trace when they are undone.
         let action = self.records[id].fault().action;
-        let needs_time = action == ProcessAction::Pause
-            || (action.impairs_host() && action.undone_by().is_some());
-        let had_no_time = needs_time && self.steps.last_wait < Some(step);
+        let had_no_time = needs_time(action) && self.steps.last_wait < Some(step);
         if had_no_time || self.jobs_of(id).any(changes_host) {
             for it in &mut self.records[id].open {
                 it.flaw = Some(TOO_BRIEF.into());
@@ -361,7 +373,7 @@ const fn is_maintenance(action: ProcessAction) -> bool {
     matches!(action, ProcessAction::Compact | ProcessAction::Defragment)
 }
 
-/// Whether the cluster is asked to do it, which may be quicker than a new rule.
+/// Whether the cluster is asked to do it, so that the faults of all its nodes matter.
 fn is_request(action: ProcessAction) -> bool {
     is_maintenance(action) || action.changes_members() || action == ProcessAction::Transfer
 }
