@@ -323,6 +323,7 @@ impl Model<'_> {
                 ));
             } else {
                 let is_awaited = it.is_counted
+                    && (spec.has("for") || rule.is_predictable())
                     && !(spec.is_triggered() && it.jobs.is_empty())
                     && it.due < self.closing.lo
                     && !(spec.is_optional() && it.start.hi >= self.closing.lo);
