@@ -57,6 +57,9 @@ pub struct IoFault {
     pub files: Option<String>,
     /// What happens to them.
     pub effect: Effect,
+    /// The share of them that it happens to, of 2^32; `None`: all.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub chance: Option<u64>,
 }
 
 /// What happens to an operation.
@@ -141,13 +144,15 @@ pub struct Script {
 
 /// Where a node keeps its data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "lowercase")]
+#[serde(rename_all = "snake_case")]
 pub enum FileSystem {
     /// An ext4 of its own, on which a power failure loses names whose directory was not synced.
     #[default]
     Own,
-    /// An ext4 of its own, which saves names as ext4 does.
+    /// An ext4 of its own, which saves names as ext4 does, but has the option `noauto_da_alloc`.
     Ext4,
+    /// An ext4 of its own, with the default options.
+    Ext4Defaults,
     /// An XFS of its own.
     Xfs,
 }

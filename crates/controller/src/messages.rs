@@ -125,7 +125,7 @@ pub enum Input<'a> {
     /// A job has finished.
     JobDone {
         /// The job.
-        job: Job,
+        job: Box<Job>,
         /// Its result.
         result: JobResult,
         /// The data that its node loses when it ends, if any.

@@ -2,7 +2,7 @@
 
 use crate::clock::Clocks;
 use crate::command::Commands;
-use crate::disk::{self, Disk};
+use crate::disk::Disk;
 use crate::exposure::Exposure;
 use crate::pressure::Pressure;
 use raftq_common::error::{Context, Error, Result};
@@ -139,7 +139,7 @@ impl NodeHost for Helper {
     }
 
     fn damage(&mut self, damage: &Damage, seed: u64) -> Result<Remark> {
-        disk::damage(&self.disk()?.root()?, damage, seed).context(|| "damaging files".into())
+        self.disk()?.damage(damage, seed)
     }
 
     fn disturb_io(&mut self, rule: &str, fault: &IoFault, seed: u64) -> Result<()> {

@@ -173,7 +173,7 @@ impl<'a> Nemesis<'a> {
             self.leadership.job_done(&job);
         }
         let loss = self.host().and_then(|host| host.foreign.as_ref()?.known_loss(job.node));
-        Some(Input::JobDone { job, result, loss })
+        Some(Input::JobDone { job: job.into(), result, loss })
     }
 }
 

@@ -120,8 +120,12 @@ impl Word for TopologyWord {
 }
 
 /// The words of `disk`.
-pub(super) const DISKS: [(&str, FileSystem); 3] =
-    [("own", FileSystem::Own), ("ext4", FileSystem::Ext4), ("xfs", FileSystem::Xfs)];
+pub(super) const DISKS: [(&str, FileSystem); 4] = [
+    ("own", FileSystem::Own),
+    ("ext4", FileSystem::Ext4),
+    ("ext4_defaults", FileSystem::Ext4Defaults),
+    ("xfs", FileSystem::Xfs),
+];
 
 /// The words of `checks`. The check of a workload is another name for `linearizable`.
 pub(super) fn check_words() -> impl Iterator<Item = (&'static str, CheckWord)> + Clone {

@@ -274,7 +274,8 @@ fn cluster() -> Value {
             "disk",
             &json!({ "enum": DISKS.map(|(word, _)| word) }),
             "Gives each node a file system of its own. `own` is an ext4 on which a power failure \
-             also loses names whose directory was not synced. Default: the adapter's, or else \
+             also loses names whose directory was not synced. `ext4` has the option \
+             `noauto_da_alloc`, and `ext4_defaults` has not. Default: the adapter's, or else \
              `own` if a rule needs a disk.",
         ),
         key(

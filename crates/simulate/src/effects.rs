@@ -88,8 +88,11 @@ impl Simulation {
                 }
                 Effect::Jobs(jobs) => {
                     for job in jobs {
-                        let done =
-                            Input::JobDone { job, result: Ok(Success::default()), loss: None };
+                        let done = Input::JobDone {
+                            job: job.into(),
+                            result: Ok(Success::default()),
+                            loss: None,
+                        };
                         effects.extend(self.controller.handle(t, done));
                     }
                 }

@@ -112,7 +112,9 @@ fn a_slow_disk_delays_the_operations_that_are_named() {
     host.begin("{ disk: { slow: { by: 30ms, jitter: 10ms, of: sync } } }");
     assert!(host.node.number(&format!("min(took(lambda: {BYTE}) for _ in range(10))")) >= 0.02);
     assert_eq!(host.end(), "operations affected: 10");
-    for (of, work) in [("write", "append('big', b'x' * 200_000)"), ("read", "read('big')")] {
+    for (of, work) in
+        [("write", "append('big', b'x' * 200_000)"), ("read", "read_from_disk('big')")]
+    {
         host.begin(&format!("{{ disk: {{ slow: {{ rate: 1MB/s, of: {of} }} }} }}"));
         assert!(host.node.number(&format!("took(lambda: {work})")) >= 0.2, "{of}");
         host.end();
@@ -123,8 +125,12 @@ fn a_slow_disk_delays_the_operations_that_are_named() {
 fn errors_hit_the_operations_and_files_that_are_named() {
     let mut host = Host::with_layer();
     host.node.ask(BYTE);
-    let works =
-        ["read('a.wal') and 'ok'", "append('a.wal', b'x', False)", BYTE, "append('b', b'x')"];
+    let works = [
+        "read_from_disk('a.wal') and 'ok'",
+        "append('a.wal', b'x', False)",
+        BYTE,
+        "append('b', b'x')",
+    ];
     for (of, results) in
         [("read", "EIO ok ok ok"), ("write", "ok EIO EIO ok"), ("sync", "ok ok EIO ok")]
     {

@@ -8,6 +8,7 @@ mod effects;
 mod holds;
 mod killed;
 mod limits;
+mod page_cache;
 mod power;
 
 use nix::sys::signal::{Signal, kill};

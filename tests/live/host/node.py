@@ -20,6 +20,13 @@ def read(name):
         return file.read()
 
 
+def read_from_disk(name):
+    with open(name, "rb") as file:
+        file.read()
+        os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+    return read(name)
+
+
 def right():
     """A clock that no fault changes."""
     return time.clock_gettime(time.CLOCK_BOOTTIME)

@@ -19,14 +19,14 @@ fn own() -> Host {
 }
 
 /// `sync NAME` is an `fsync`.
-fn shell(host: &mut Host, script: &str) -> String {
+pub(super) fn shell(host: &mut Host, script: &str) -> String {
     let done = host.node.ask(&format!("subprocess.getstatusoutput({})", json!(script)));
     assert_eq!(done[0], 0, "{script}: {done}");
     done[1].as_str().expect("text").split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 /// Returns the remark.
-fn cut(host: &mut Host, fault: &str) -> String {
+pub(super) fn cut(host: &mut Host, fault: &str) -> String {
     host.node.0.kill().and_then(|()| host.node.0.wait()).expect("it ends");
     let remark = host.begin(fault);
     host.restart(None);
@@ -213,7 +213,7 @@ fn a_torn_write_keeps_sectors_that_the_seed_chooses_in_any_order() {
             shown.as_str().expect("text").to_owned()
         });
         assert!(kept[0] == kept[1] && kept[0] != kept[2], "{kept:?}");
-        assert!(kept.iter().all(|it| !it.contains('?') && *it != "b".repeat(198)), "{kept:?}");
+        assert!(kept.iter().all(|it| !it.contains('?')), "{kept:?}");
         let reordered = kept.iter().filter(|it| it.contains("-b")).count();
         assert!((1..kept.len()).contains(&reordered), "{kept:?}");
     }

@@ -3,23 +3,31 @@
 //! The data waits in the page cache of the file system below, also if the node wrote it with
 //! `O_DIRECT` or asked for `sync_file_range`: only a sync is passed on.
 
-use super::PAGE;
+use super::device::Device;
 use super::files::identity;
 use super::names::{Entry, Names};
-use super::syncfs::Marker;
-use super::torn::Writes;
+use super::syncfs::{Marker, Written};
 use super::unsynced::Unsynced;
+use super::writes::Writes;
+use super::{PAGE, WHOLE_FILE};
 use crate::lock;
+use raftq_common::clock::now;
+use raftq_kernel::file_blocks;
 use rustix::fs::{FallocateFlags, RenameFlags, fallocate, syncfs};
 use rustix::io::Errno;
 use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::FileExt;
-use std::sync::{Mutex, MutexGuard, Weak};
+use std::ops::Range;
+use std::os::unix::fs::{FileExt, MetadataExt};
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
+use std::time::Duration;
 
 pub(super) struct Cache {
     root: File,
+    device: Arc<Device>,
     marker: Mutex<Marker>,
+    /// When a `sync` on this host was last found to have saved changes.
+    pub(super) saved_by_host: Mutex<Option<Duration>>,
     /// `None` leaves names to the file system below.
     names: Option<Mutex<Names>>,
     pub(super) writes: Mutex<Writes>,
@@ -29,10 +37,17 @@ pub(super) struct Cache {
 }
 
 impl Cache {
-    pub(super) fn new(root: File, marker: Marker, names: Option<Names>) -> Self {
+    pub(super) fn new(
+        root: File,
+        device: Arc<Device>,
+        marker: Marker,
+        names: Option<Names>,
+    ) -> Self {
         Self {
             root,
+            device,
             marker: Mutex::new(marker),
+            saved_by_host: Mutex::default(),
             names: names.map(Mutex::new),
             writes: Mutex::default(),
             unsynced: Mutex::default(),
@@ -47,12 +62,17 @@ impl Cache {
     /// Performs a `syncfs` that FUSE has not passed on. Comes before each change.
     pub(super) fn catch_up(&self) -> io::Result<()> {
         let mut marker = lock(&self.marker);
-        if marker.was_synced()? { self.sync_all(false) } else { Ok(()) }
+        let Some(written) = marker.written(now())? else { return Ok(()) };
+        let has_names = self.names().is_some_and(|names| names.has_changes());
+        if written == Written::BySync && (has_names || lock(&self.unsynced).has_dirty()) {
+            *lock(&self.saved_by_host) = Some(now());
+        }
+        self.sync_all()
     }
 
     /// For a `syncfs` that FUSE has passed on.
     pub(super) fn skip_marker(&self) -> io::Result<()> {
-        lock(&self.marker).skip()
+        lock(&self.marker).skip(now())
     }
 
     /// Gives changed pages of mapped memory their space on a full disk. A file system reserves it
@@ -71,52 +91,92 @@ impl Cache {
         }
     }
 
-    /// `may_fail` is whether the next sync may.
-    pub(super) fn write(
-        &self,
-        file: &File,
-        at: u64,
-        mut bytes: Vec<u8>,
-        may_fail: bool,
-    ) -> io::Result<usize> {
+    pub(super) fn write(&self, file: &File, at: u64, mut bytes: Vec<u8>) -> io::Result<usize> {
         let identity = identity(file)?;
-        lock(&self.unsynced).write(identity, file, at, bytes.len(), may_fail)?;
+        // No eviction may come between the write and its record.
+        let mut unsynced = lock(&self.unsynced);
         let len = file.write_at(&bytes, at)?;
+        unsynced.write(identity, &(at..at + len as u64));
+        drop(unsynced);
         bytes.truncate(len);
         lock(&self.writes).push(identity, at, bytes);
-        Ok(len)
+        self.note_size(file).map(|()| len)
     }
 
-    /// A file was cut to this size, or is new.
-    pub(super) fn truncated(&self, file: &File, size: u64) -> io::Result<()> {
-        let identity = identity(file)?;
-        lock(&self.unsynced).truncate(identity, size);
-        lock(&self.writes).truncate(identity, size);
+    pub(super) fn allocate(
+        &self,
+        file: &File,
+        mode: FallocateFlags,
+        range: Range<u64>,
+    ) -> io::Result<()> {
+        fallocate(file, mode, range.start, range.end - range.start)?;
+        if mode.intersects(FallocateFlags::PUNCH_HOLE | FallocateFlags::ZERO_RANGE) {
+            let identity = identity(file)?;
+            lock(&self.unsynced).discard(identity, &range);
+            lock(&self.writes).settle(identity, &range);
+        }
+        self.note_size(file)
+    }
+
+    /// A file that the node has removed may still grow.
+    fn note_size(&self, file: &File) -> io::Result<()> {
+        self.names().map_or(Ok(()), |mut names| names.note_size(file))
+    }
+
+    pub(super) fn resize(&self, file: &File, size: u64) -> io::Result<()> {
+        let (identity, former) = (identity(file)?, file.metadata()?.len());
+        file.set_len(size)?;
+        if size < former {
+            lock(&self.unsynced).discard(identity, &(size..u64::MAX));
+            lock(&self.writes).truncate(identity, size);
+        }
         Ok(())
     }
 
-    /// Syncs a file or directory. A sync that `fails` saves no data.
-    pub(super) fn sync(&self, file: &File, only_data: bool, fails: bool) -> io::Result<()> {
+    /// A file is new, and may have the inode of a former one.
+    pub(super) fn renew(&self, file: &File) -> io::Result<()> {
         let identity = identity(file)?;
-        lock(&self.unsynced).sync(Some(identity), fails);
-        lock(&self.writes).forget(identity);
-        match (self.names(), file.metadata()?.is_dir(), fails) {
-            (Some(mut names), true, false) => names.sync(identity.0),
-            (Some(mut names), false, true) => names.keep(identity.0)?,
-            _ => {}
-        }
-        if fails {
-            return Ok(());
-        }
-        if only_data { file.sync_data() } else { file.sync_all() }
+        lock(&self.unsynced).discard(identity, &WHOLE_FILE);
+        lock(&self.writes).settle(identity, &WHOLE_FILE);
+        Ok(())
     }
 
-    pub(super) fn sync_all(&self, fails: bool) -> io::Result<()> {
-        lock(&self.unsynced).sync(None, fails);
-        *lock(&self.writes) = Writes::default();
-        if fails {
-            return Ok(());
+    /// Syncs a directory, or this part of a file.
+    pub(super) fn sync(&self, file: &File, range: &Range<u64>, only_data: bool) -> io::Result<()> {
+        let identity = identity(file)?;
+        let mut unsynced = lock(&self.unsynced);
+        let is_partial = unsynced.is_dirty_outside(identity, range);
+        unsynced.save(identity, range);
+        drop(unsynced);
+        lock(&self.writes).settle(identity, if is_partial { range } else { &WHOLE_FILE });
+        if file.metadata()?.is_dir()
+            && let Some(mut names) = self.names()
+        {
+            names.sync(identity.0);
         }
+        match (is_partial, only_data) {
+            (true, _) => file_blocks::sync_range(file, range),
+            (false, true) => file.sync_data(),
+            (false, false) => file.sync_all(),
+        }
+    }
+
+    /// The same sync fails, and saves no data. Returns the pages that it had to write.
+    pub(super) fn fail_sync(&self, file: &File, range: &Range<u64>) -> io::Result<Vec<u64>> {
+        let lost = lock(&self.unsynced).lose(file, range, &self.device)?;
+        lock(&self.writes).settle(identity(file)?, range);
+        Ok(lost)
+    }
+
+    /// Saves the name of a file whose sync has failed.
+    pub(super) fn keep_name(&self, file: &File) -> io::Result<()> {
+        let about = file.metadata()?;
+        self.names().filter(|_| !about.is_dir()).map_or(Ok(()), |mut names| names.keep(about.ino()))
+    }
+
+    pub(super) fn sync_all(&self) -> io::Result<()> {
+        lock(&self.unsynced).save_all();
+        *lock(&self.writes) = Writes::default();
         if let Some(mut names) = self.names() {
             names.sync_all();
         }

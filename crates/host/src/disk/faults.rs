@@ -52,14 +52,28 @@ struct Active {
     busy_until: Duration,
 }
 
+/// An operation that comes to the faults.
+pub(super) struct Access {
+    pub(super) operation: Operation,
+    pub(super) bytes: usize,
+    /// An error of one of these operations makes it fail.
+    pub(super) fails_as: Vec<Operation>,
+}
+
+impl Access {
+    pub(super) fn of(operation: Operation, bytes: usize) -> Self {
+        Self { operation, bytes, fails_as: vec![operation] }
+    }
+}
+
 /// What the faults have decided for one operation.
+#[derive(Default)]
 pub(super) struct Fate {
-    operation: Operation,
     /// By the names of their rules.
-    delays: Vec<(String, Duration)>,
+    pub(super) delays: Vec<(String, Duration)>,
     /// The rules that hold it, and where.
-    holds: Vec<(String, FilePoint)>,
-    fails: bool,
+    pub(super) holds: Vec<(String, FilePoint)>,
+    pub(super) fails: bool,
     /// Whether the kernel writes mapped pages, which the node has changed earlier.
     pub(super) is_write_back: bool,
 }
@@ -67,6 +81,11 @@ pub(super) struct Fate {
 impl Fate {
     pub(super) fn is_delayed(&self) -> bool {
         !self.delays.is_empty() || !self.holds.is_empty()
+    }
+
+    /// Takes away what happens after the operation.
+    pub(super) fn split_off_end(&mut self) -> Self {
+        Self { holds: self.holds.extract_if(.., |it| it.1.is_after).collect(), ..Self::default() }
     }
 }
 
@@ -122,32 +141,40 @@ impl Faults {
         lock(&self.state).without_space
     }
 
-    pub(super) fn may_sync_fail(&self) -> bool {
-        lock(&self.state).active.values().any(|Active { fault, hits, .. }| {
-            fault.of.contains(&Operation::Sync)
-                && matches!(fault.effect, Effect::Error(times) if *hits < times)
-        })
+    /// Whether a fault may do more to a write than list it.
+    pub(super) fn disturb_writes(&self) -> bool {
+        self.any(|fault| fault.effect != Effect::Trace && fault.of.contains(&Operation::Write))
     }
 
-    pub(super) fn decide(
-        &self,
-        operation: Operation,
-        bytes: usize,
-        path: impl FnOnce() -> PathBuf,
-    ) -> Fate {
+    pub(super) fn may_fail_writes(&self) -> bool {
+        self.any(|it| matches!(it.effect, Effect::Error(_)) && it.of.contains(&Operation::Write))
+    }
+
+    pub(super) fn disturb_reads(&self) -> bool {
+        self.any(|fault| fault.of.contains(&Operation::Read))
+    }
+
+    fn any(&self, is: impl Fn(&IoFault) -> bool) -> bool {
+        lock(&self.state).active.values().any(|it| is(&it.fault))
+    }
+
+    pub(super) fn decide(&self, access: Access, path: impl FnOnce() -> PathBuf) -> Fate {
+        let Access { operation, bytes, fails_as } = access;
         let (mut state, path) = (lock(&self.state), LazyCell::new(path));
         let (mut delays, mut holds, mut fails) = (Vec::new(), Vec::new(), false);
         let is_released = state.is_released;
         let file = || FileOperation::new(operation, &or_dot(&path).to_string_lossy());
         let has_name = || !path.to_string_lossy().ends_with(super::REMOVED);
         for (rule, active) in &mut state.active {
-            let IoFault { of, files, effect } = &active.fault;
-            let is_named = || {
+            let IoFault { of, files, effect, chance } = &active.fault;
+            let names = |operation: Operation| {
                 (of.contains(&operation)
                     || (operation.is_write() && of.contains(&Operation::Write)))
                     && files.as_ref().is_none_or(|it| matches(it, or_dot(&path)))
             };
+            let is_named = || names(operation);
             let is_hit = match *effect {
+                Effect::Error(_) => fails_as.iter().any(|it| names(*it)),
                 Effect::HangAfter(count) if active.passed < count => {
                     active.passed += u64::from(is_named());
                     false
@@ -164,7 +191,7 @@ impl Faults {
                 Effect::HoldEach { .. } => !is_released && is_named() && has_name(),
                 _ => is_named(),
             };
-            if !is_hit {
+            if !is_hit || chance.is_some_and(|it| u64::from(active.rng.u32(..)) >= it) {
                 continue;
             }
             match *effect {
@@ -199,19 +226,16 @@ impl Faults {
             }
             active.hits += 1;
         }
-        Fate { operation, delays, holds, fails, is_write_back: false }
+        Fate { delays, holds, fails, is_write_back: false }
     }
 
     /// Returns when an operation may be carried out. Fails with EIO, or with EINTR if the node is
     /// killed while it waits.
     pub(super) fn wait(&self, fate: &Fate) -> io::Result<()> {
-        let is_dropped =
-            matches!(fate.operation, Operation::Read | Operation::Sync | Operation::Rename);
+        let is_killed = fate.delays.iter().any(|(rule, delay)| self.is_killed_within(rule, *delay))
+            || self.is_killed_in_hold(fate, false);
         // What a killed node has changed in mapped memory is still written, as without a layer.
-        if (fate.delays.iter().any(|(rule, delay)| self.is_killed_within(rule, *delay))
-            && is_dropped)
-            || (self.is_killed_in_hold(fate, false) && !fate.is_write_back)
-        {
+        if is_killed && !fate.is_write_back {
             return Err(Errno::EINTR.into());
         }
         if fate.fails { Err(Errno::EIO.into()) } else { Ok(()) }
@@ -263,31 +287,36 @@ mod tests {
         let faults = Faults::default();
         faults.begin(
             "it",
-            &IoFault { of: vec![Operation::Sync], files: Some("*.wal".into()), effect },
+            &IoFault {
+                of: vec![Operation::Sync],
+                files: Some("*.wal".into()),
+                effect,
+                chance: None,
+            },
             1,
         );
         faults
     }
 
     fn sync(faults: &Faults, path: &str) -> Fate {
-        faults.decide(Operation::Sync, 0, || path.into())
+        faults.decide(Access::of(Operation::Sync, 0), || path.into())
     }
 
     #[test]
     fn an_error_hits_only_the_first_operations_of_the_named_kind_and_files() {
         let faults = with(Effect::Error(2));
-        assert!(!faults.decide(Operation::Write, 0, || "a.wal".into()).fails);
+        assert!(!faults.decide(Access::of(Operation::Write, 0), || "a.wal".into()).fails);
         let failed = ["a.db", "log/a.wal", "b.wal", "b.wal"].map(|path| sync(&faults, path).fails);
         assert_eq!(failed, [false, true, true, false]);
-        assert!(!faults.may_sync_fail());
         assert_eq!(faults.end("it"), Some(DiskReport::Affected(2)));
     }
 
     #[test]
     fn after_the_counted_operations_all_changes_hang() {
         let faults = with(Effect::HangAfter(2));
-        let hangs =
-            |operation, path: &str| faults.decide(operation, 0, || path.into()).is_delayed();
+        let hangs = |operation, path: &str| {
+            faults.decide(Access::of(operation, 0), || path.into()).is_delayed()
+        };
         for (operation, path) in [
             (Operation::Sync, "a.wal"),
             (Operation::Sync, "a.db"),

@@ -1,6 +1,7 @@
 //! Finds the files of a disk and their data, and damages them.
 
 use super::PAGE;
+use super::device::{Device, commit};
 use fastrand::Rng;
 use raftq_common::host_fault::{Damage, FileDamage};
 use rustix::fs::{SeekFrom, seek};
@@ -60,17 +61,25 @@ pub(super) fn positions(file: &File) -> io::Result<impl Iterator<Item = u64>> {
     Ok(std::iter::successors(data(0), move |at| data(at + PAGE as u64)))
 }
 
-/// Damages each file that matches. Returns the places, if there are any.
-pub(crate) fn damage(root: &Path, damage: &Damage, seed: u64) -> io::Result<Option<String>> {
+/// Damages each file that matches, and calls `damaged` for it. Returns the places, if there are
+/// any.
+pub(super) fn damage(
+    (root, device): (&Path, &Device),
+    (damage, seed): (&Damage, u64),
+    damaged: impl Fn(&File) -> io::Result<()>,
+) -> io::Result<Option<String>> {
     let (mut rng, mut places) = (Rng::with_seed(seed), Vec::new());
     each(root, |path, file| {
         if damage.files.as_ref().is_none_or(|pattern| matches(pattern, path)) {
-            let at = harm(file, damage, &mut rng)?;
+            let at = harm(file, device, damage, &mut rng)?;
             places.extend(at.iter().map(|at| format!("{} at byte {at}", path.display())));
-            file.sync_data()?;
+            damaged(file)?;
         }
         Ok(())
     })?;
+    if damage.how == FileDamage::Truncate {
+        commit(&File::open(root)?)?;
+    }
     if let Some(more @ 1..) = places.len().checked_sub(SHOWN_MAX) {
         places.truncate(SHOWN_MAX);
         places.push(format!("{more} more"));
@@ -78,7 +87,7 @@ pub(crate) fn damage(root: &Path, damage: &Damage, seed: u64) -> io::Result<Opti
     Ok((!places.is_empty()).then(|| places.join(", ")))
 }
 
-fn harm(file: &File, damage: &Damage, rng: &mut Rng) -> io::Result<Vec<u64>> {
+fn harm(file: &File, device: &Device, damage: &Damage, rng: &mut Rng) -> io::Result<Vec<u64>> {
     // Logs are often much longer than their data, and damage to the zeros would test little.
     let (mut used, mut page) = (Vec::new(), [0; PAGE]);
     for at in positions(file)? {
@@ -104,7 +113,7 @@ fn harm(file: &File, damage: &Damage, rng: &mut Rng) -> io::Result<Vec<u64>> {
         } else {
             rng.fill(&mut bytes);
         }
-        file.write_all_at(&bytes, at).map(|()| at)
+        device.write_through(file, at, &bytes).map(|()| at)
     };
     (0..damage.count.unwrap_or(1)).map(once).collect()
 }

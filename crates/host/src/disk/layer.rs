@@ -1,13 +1,11 @@
 //! A FUSE file system that passes each operation on to the one that it is mounted over. The kernel
 //! checks permissions, and keeps locks and mapped pages.
 
-use super::cache::Cache;
-use super::faults::Faults;
-use super::files::identity;
-use super::inodes::{Inodes, attributes};
+use super::data::Call;
+use super::inodes::attributes;
 use super::names::Entry;
-use super::passthrough::{Backend, CHANGE};
-use super::{nameless, path_of};
+use super::passthrough::Backend;
+use super::{caller, nameless, path_of};
 use crate::lock;
 use fuser::{
     BsdFileFlags, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo,
@@ -15,20 +13,20 @@ use fuser::{
     ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyOpen, ReplyStatfs, ReplyWrite,
     ReplyXattr, Request, TimeOrNow, WriteFlags,
 };
-use nix::libc::O_DIRECT;
-use raftq_common::host_fault::Operation;
-use rustix::fs::{AtFlags, CWD, FallocateFlags, Mode, XattrFlags};
+use nix::errno::Errno;
+use nix::libc::{S_ISGID, UTIME_NOW, UTIME_OMIT};
+use raftq_common::host_fault::{FileSystem, Operation};
+use rustix::fs::{AtFlags, CWD, FallocateFlags, Mode, Timespec, Timestamps, XattrFlags};
 use std::collections::HashMap;
 use std::ffi::{OsStr, OsString};
-use std::fs::{self, File, FileTimes, Permissions};
+use std::fs::{self, File, Permissions};
 use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs as unix;
-use std::os::unix::fs::{DirEntryExt, FileExt, PermissionsExt};
+use std::os::unix::fs::{DirEntryExt, MetadataExt, PermissionsExt};
 use std::path::Path;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// How long the kernel keeps names and sizes. Damage changes them behind its back.
 const TTL: Duration = Duration::from_millis(100);
@@ -39,7 +37,7 @@ pub(super) struct Layer {
     below: Arc<Backend>,
     /// The entries of open directories. They keep their places while a program removes some.
     listings: Mutex<HashMap<u64, Listing>>,
-    opened: AtomicU64,
+    kind: FileSystem,
 }
 
 /// Sends the error of a result, or the response for its value.
@@ -60,9 +58,23 @@ fn entry(reply: ReplyEntry, found: io::Result<FileAttr>) {
     reply!(reply, found, found => reply.entry(&TTL, &found, Generation(0)));
 }
 
-fn created(reply: ReplyCreate, new: io::Result<FileAttr>) {
-    let (handle, flags) = (FileHandle(0), FopenFlags::empty());
-    reply!(reply, new, new => reply.created(&TTL, &new, Generation(0), handle, flags));
+/// Returns the handle of a new descriptor. By default, FUSE empties the page cache at each `open`.
+fn open(below: &Backend, inode: INodeNo, thread: u32) -> (FileHandle, FopenFlags) {
+    let keeps = below.inodes.known(inode, |it| it.open(thread));
+    let flags = if keeps { FopenFlags::FOPEN_KEEP_CACHE } else { FopenFlags::empty() };
+    (FileHandle(below.new_handle()), flags)
+}
+
+/// As `utimensat` takes it.
+fn timespec(time: Option<TimeOrNow>) -> io::Result<Timespec> {
+    let of = |it: Duration| Timespec::try_from(it).map_err(io::Error::other);
+    match time {
+        None => Ok(Timespec { tv_sec: 0, tv_nsec: UTIME_OMIT }),
+        Some(TimeOrNow::Now) => Ok(Timespec { tv_sec: 0, tv_nsec: UTIME_NOW }),
+        Some(TimeOrNow::SpecificTime(time)) => {
+            time.duration_since(UNIX_EPOCH).map_or_else(|it| of(it.duration()).map(|it| -it), of)
+        }
+    }
 }
 
 /// Sends what `read` puts into a buffer of this size. With 0, the kernel asks for the size.
@@ -75,9 +87,24 @@ fn xattr(reply: ReplyXattr, size: u32, read: impl FnOnce(&mut [u8]) -> io::Resul
 }
 
 impl Layer {
-    pub(super) fn new(root: File, cache: Arc<Cache>, faults: Arc<Faults>) -> Self {
-        let below = Arc::new(Backend { inodes: Inodes::new(root), cache, faults });
-        Self { below, listings: Mutex::default(), opened: AtomicU64::new(0) }
+    pub(super) fn new(below: Arc<Backend>, kind: FileSystem) -> Self {
+        Self { below, listings: Mutex::default(), kind }
+    }
+
+    /// What responds when a file was created and opened.
+    fn created(
+        &self,
+        by: &Request,
+        ttl: Duration,
+        reply: ReplyCreate,
+    ) -> impl FnOnce(io::Result<FileAttr>) + use<> {
+        let (below, thread) = (Arc::clone(&self.below), by.pid());
+        move |new| {
+            reply!(reply, new, new => {
+                let (handle, flags) = open(&below, new.ino, thread);
+                reply.created(&ttl, &new, Generation(0), handle, flags);
+            });
+        }
     }
 
     fn remove(&self, parent: INodeNo, name: &OsStr, is_directory: bool, reply: ReplyEmpty) {
@@ -95,11 +122,6 @@ impl Layer {
     ) {
         let make = move |below: &Backend, at| below.make(at, owner, mode, make);
         self.below.with_name((Operation::Create, parent, name), make, done);
-    }
-
-    fn sync(&self, inode: INodeNo, only_data: bool, reply: ReplyEmpty) {
-        let sync = move |cache: &Cache, file: &File, fails| cache.sync(file, only_data, fails);
-        self.below.with_sync(inode, sync, |done| reply!(reply, done));
     }
 
     fn list(&self, inode: INodeNo) -> io::Result<Listing> {
@@ -135,7 +157,7 @@ impl Filesystem for Layer {
     }
 
     fn getattr(&self, _: &Request, inode: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
-        let found = self.below.inodes.file(inode).and_then(|file| attributes(&file));
+        let found = self.below.inodes.file(inode).and_then(|file| attributes(&file.metadata()?));
         reply!(reply, found, found => reply.attr(&TTL, &self.below.shown(found)));
     }
 
@@ -158,11 +180,6 @@ impl Filesystem for Layer {
         _: bool,
         reply: ReplyAttr,
     ) {
-        #[expect(clippy::disallowed_methods, reason = "files have the time of day")]
-        let time = |time| match time {
-            TimeOrNow::SpecificTime(time) => time,
-            TimeOrNow::Now => SystemTime::now(),
-        };
         let set = move |below: &Backend, file: &File| {
             let path = path_of(file);
             if uid.or(gid).is_some() {
@@ -170,16 +187,22 @@ impl Filesystem for Layer {
             }
             mode.map_or(Ok(()), |mode| fs::set_permissions(&path, Permissions::from_mode(mode)))?;
             if let Some(size) = size {
-                file.set_len(size)?;
-                below.cache.truncated(file, size)?;
+                if size != file.metadata()?.len() {
+                    below.inodes.known(inode, |it| it.resize(size));
+                }
+                below.cache.resize(file, size)?;
             }
-            accessed
-                .map_or(Ok(()), |at| file.set_times(FileTimes::new().set_accessed(time(at))))?;
-            modified.map_or(Ok(()), |at| file.set_modified(time(at)))?;
-            attributes(file).map(|it| below.shown(it))
+            let (last_access, last_modification) = (timespec(accessed)?, timespec(modified)?);
+            let times = Timestamps { last_access, last_modification };
+            rustix::fs::utimensat(CWD, &path, &times, AtFlags::empty())?;
+            attributes(&file.metadata()?).map(|it| below.shown(it))
         };
-        let what = if size.is_some() { (Operation::Truncate, 0) } else { CHANGE };
-        self.below.with_file(what, inode, set, |it| reply!(reply, it, it => reply.attr(&TTL, &it)));
+        let what = if size.is_some() { Operation::Truncate } else { Operation::Write };
+        self.below.with_file(
+            (what, inode),
+            set,
+            |it| reply!(reply, it, it => reply.attr(&TTL, &it)),
+        );
     }
 
     fn readlink(&self, _: &Request, inode: INodeNo, reply: ReplyData) {
@@ -235,7 +258,7 @@ impl Filesystem for Layer {
 
     fn create(
         &self,
-        _: &Request,
+        by: &Request,
         parent: INodeNo,
         name: &OsStr,
         mode: u32,
@@ -246,12 +269,12 @@ impl Filesystem for Layer {
         reply: ReplyCreate,
     ) {
         let make = |path: &Path| File::create_new(path).map(drop);
-        self.make((parent, name), (owner, Some(mode)), make, |it| created(reply, it));
+        self.make((parent, name), (owner, Some(mode)), make, self.created(by, TTL, reply));
     }
 
     fn tmpfile(
         &self,
-        _: &Request,
+        by: &Request,
         parent: INodeNo,
         mode: u32,
         _: u32,
@@ -262,12 +285,17 @@ impl Filesystem for Layer {
     ) {
         let make = move |below: &Backend, directory: &File| {
             let file = nameless(&path_of(directory))?;
-            unix::fchown(&file, Some(owner.uid), Some(owner.gid))?;
+            let inherits = directory.metadata()?.mode() & S_ISGID != 0;
+            unix::fchown(&file, Some(owner.uid), (!inherits).then_some(owner.gid))?;
             file.set_permissions(Permissions::from_mode(mode))?;
-            // The kernel takes this link away itself.
+            // Some kernels take this link away themselves, and the others ask again.
             below.fresh(below.inodes.add(file)?).map(|new| FileAttr { nlink: 1, ..new })
         };
-        self.below.with_file(CHANGE, parent, make, |it| created(reply, it));
+        self.below.with_file(
+            (Operation::Write, parent),
+            make,
+            self.created(by, Duration::ZERO, reply),
+        );
     }
 
     fn link(&self, _: &Request, inode: INodeNo, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
@@ -306,47 +334,58 @@ impl Filesystem for Layer {
             .with_name((Operation::Rename, new_parent, new_name), rename, |it| reply!(reply, it));
     }
 
+    fn open(&self, by: &Request, inode: INodeNo, _: OpenFlags, _: bool, reply: ReplyOpen) {
+        let (handle, flags) = open(&self.below, inode, by.pid());
+        reply.opened(handle, flags);
+    }
+
+    fn flush(&self, _: &Request, inode: INodeNo, _: FileHandle, _: LockOwner, reply: ReplyEmpty) {
+        if self.kind != FileSystem::Ext4Defaults {
+            // The kernel does not ask again.
+            return reply.error(io::Error::from(Errno::ENOSYS).into());
+        }
+        // A `close` makes ext4 write a file that was truncated.
+        reply!(
+            reply,
+            self.below.inodes.file(inode).and_then(|it| File::open(path_of(&it)).map(drop))
+        );
+    }
+
     fn read(
         &self,
-        _: &Request,
+        by: &Request,
         inode: INodeNo,
-        _: FileHandle,
+        FileHandle(handle): FileHandle,
         at: u64,
         size: u32,
-        flags: OpenFlags,
+        OpenFlags(flags): OpenFlags,
         _: Option<LockOwner>,
         reply: ReplyData,
     ) {
-        let read = move |below: &Backend, file: &File| {
-            let mut bytes = vec![0; size as usize];
-            let len = file.read_at(&mut bytes, at)?;
-            bytes.truncate(len);
-            if flags.0 & O_DIRECT != 0 {
-                lock(&below.cache.unsynced).show_disk(identity(file)?, at, &mut bytes);
-            }
-            Ok(bytes)
-        };
-        self.below.with_file((Operation::Read, size as usize), inode, read, |read| {
-            reply!(reply, read, bytes => reply.data(&bytes));
-        });
+        let call = Call { inode, handle, thread: by.pid(), flags };
+        self.below.read(call, (at, size as usize), |it| reply!(reply, it, it => reply.data(&it)));
     }
 
     fn write(
         &self,
-        _: &Request,
+        by: &Request,
         inode: INodeNo,
-        _: FileHandle,
+        FileHandle(handle): FileHandle,
         at: u64,
         bytes: &[u8],
-        flags: WriteFlags,
-        _: OpenFlags,
+        how: WriteFlags,
+        OpenFlags(flags): OpenFlags,
         _: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
-        let is_write_back = flags.contains(WriteFlags::FUSE_WRITE_CACHE);
-        self.below.write((inode, at, bytes.to_vec()), is_write_back, |written| {
-            reply!(reply, written, len => reply.written(len as u32));
-        });
+        let done =
+            |written: io::Result<usize>| reply!(reply, written, len => reply.written(len as u32));
+        if how.contains(WriteFlags::FUSE_WRITE_CACHE) {
+            self.below.write_back(inode, (at, bytes.to_vec()), done);
+        } else {
+            let call = Call { inode, handle, thread: by.pid(), flags };
+            self.below.write(call, (at, bytes.to_vec()), done);
+        }
     }
 
     fn fallocate(
@@ -360,28 +399,27 @@ impl Filesystem for Layer {
         reply: ReplyEmpty,
     ) {
         let mode = FallocateFlags::from_bits_retain(mode.cast_unsigned());
-        let allocate = move |_: &Backend, it: &File| Ok(rustix::fs::fallocate(it, mode, at, len)?);
-        self.below.with_file(CHANGE, inode, allocate, |it| reply!(reply, it));
+        let allocate =
+            move |below: &Backend, it: &File| below.cache.allocate(it, mode, at..at + len);
+        self.below.with_file((Operation::Write, inode), allocate, |it| reply!(reply, it));
     }
 
-    fn fsync(&self, _: &Request, inode: INodeNo, _: FileHandle, data: bool, reply: ReplyEmpty) {
-        self.sync(inode, data, reply);
+    fn fsync(&self, by: &Request, inode: INodeNo, file: FileHandle, data: bool, reply: ReplyEmpty) {
+        let call = Call { inode, handle: file.0, thread: by.pid(), flags: 0 };
+        self.below.sync(call, data, |done| reply!(reply, done));
     }
 
-    fn fsyncdir(&self, _: &Request, inode: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        self.sync(inode, false, reply);
+    fn fsyncdir(&self, by: &Request, inode: INodeNo, file: FileHandle, _: bool, reply: ReplyEmpty) {
+        self.fsync(by, inode, file, false, reply);
     }
 
-    fn syncfs(&self, by: &Request, inode: INodeNo, reply: ReplyEmpty) {
+    fn syncfs(&self, by: &Request, _: INodeNo, reply: ReplyEmpty) {
         // A `sync` of any program on this host comes here. Faults are for those of the node.
-        let mounts = |pid: u32| fs::read_link(format!("/proc/{pid}/ns/mnt")).ok();
-        if mounts(by.pid()) != mounts(std::process::id()) {
-            return reply.ok();
+        if caller::has_mounted(by.pid(), self.below.device) {
+            self.below.sync_all(|done| reply!(reply, done));
+        } else {
+            reply.ok();
         }
-        // The kernel has begun to write the marker, but this sync may yet fail.
-        let skipped = self.below.cache.skip_marker();
-        let sync = |cache: &Cache, _: &File, fails| skipped.and(cache.sync_all(fails));
-        self.below.with_sync(inode, sync, |done| reply!(reply, done));
     }
 
     fn setxattr(
@@ -399,13 +437,13 @@ impl Filesystem for Layer {
         let set = move |_: &Backend, it: &File| {
             Ok(rustix::fs::setxattr(path_of(it), name, &value, flags)?)
         };
-        self.below.with_file(CHANGE, inode, set, |it| reply!(reply, it));
+        self.below.with_file((Operation::Write, inode), set, |it| reply!(reply, it));
     }
 
     fn removexattr(&self, _: &Request, inode: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         let name = name.to_owned();
         let remove = move |_: &Backend, it: &File| Ok(rustix::fs::removexattr(path_of(it), name)?);
-        self.below.with_file(CHANGE, inode, remove, |it| reply!(reply, it));
+        self.below.with_file((Operation::Write, inode), remove, |it| reply!(reply, it));
     }
 
     fn getxattr(&self, _: &Request, inode: INodeNo, name: &OsStr, size: u32, reply: ReplyXattr) {
@@ -419,7 +457,7 @@ impl Filesystem for Layer {
     }
 
     fn opendir(&self, _: &Request, _: INodeNo, _: OpenFlags, reply: ReplyOpen) {
-        reply.opened(FileHandle(self.opened.fetch_add(1, Ordering::Relaxed)), FopenFlags::empty());
+        reply.opened(FileHandle(self.below.new_handle()), FopenFlags::empty());
     }
 
     fn readdir(

@@ -3,15 +3,16 @@
 //! ```text
 //! node -> FUSE layer, if a rule needs it -> ext4 or XFS -> loop device -> an image without a name
 //!
-//! files.rs      the files on it, and damage to them
+//! device.rs     the loop device;  files.rs  the files on it, and damage to them
 //! layer.rs      passes operations on to the file system below (mounted.rs, passthrough.rs,
 //!               inodes.rs)
+//! data.rs       reads, writes and syncs as on ext4 (known_file.rs, caller.rs)
 //! faults.rs     delays them, or lets them fail;  last_operations.rs  those before a hold
 //! sweep.rs      the points of `hold: each`
 //! cache.rs      what was changed through the layer, and not synced:
 //!   names.rs      names, which a power failure undoes
-//!   torn.rs       writes, of which parts may survive it
-//!   unsynced.rs   pages that a failed sync has not written
+//!   writes.rs     writes;  torn.rs  the parts of them that survive it
+//!   unsynced.rs   pages, and those that a failed sync has not written
 //!   syncfs.rs     notices `syncfs`
 //! ```
 //!
@@ -19,9 +20,13 @@
 //! frozen and mounted if raftq and its helper were killed.
 
 mod cache;
+mod caller;
+mod data;
+mod device;
 mod faults;
 mod files;
 mod inodes;
+mod known_file;
 mod last_operations;
 mod layer;
 mod mounted;
@@ -31,20 +36,21 @@ mod sweep;
 mod syncfs;
 mod torn;
 mod unsynced;
-
-pub(crate) use files::damage;
+mod writes;
 
 use crate::lock;
+use device::Device;
 use faults::Faults;
+use fuser::INodeNo;
 use mounted::Mounted;
 use names::Names;
 use nix::libc::O_TMPFILE;
 use nix::mount::{MsFlags, mount, umount};
 use nix::sched::{CloneFlags, unshare};
-use raftq_common::clock::wait_for;
+use raftq_common::clock::{since, wait_for};
 use raftq_common::disk_report::DiskReport;
 use raftq_common::error::{Context, Error, Result};
-use raftq_common::host_fault::{DiskPlan, FileSystem, IoFault};
+use raftq_common::host_fault::{Damage, DiskPlan, FileSystem, IoFault};
 use raftq_common::process::{self, Signal};
 use raftq_core::rules::host_faults::Observed;
 use raftq_kernel::loop_device;
@@ -52,19 +58,26 @@ use rustix::fs::{FallocateFlags, fallocate, syncfs};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
+use std::ops::Range;
 use std::os::fd::AsRawFd;
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
-use torn::Writes;
+use torn::Tearing;
+use writes::Writes;
 
 /// The size of a disk. Only what is written takes space.
 const SIZE: u64 = 2 << 30;
 
 /// The size of a block, and of the pages that faults are about.
 const PAGE: usize = 4096;
+
+/// A disk writes this many bytes completely or not at all.
+const SECTOR: usize = 512;
+
+const WHOLE_FILE: Range<u64> = 0..u64::MAX;
 
 /// Below the layer, the directories for what the node sees, and for what it has removed.
 const DIRECTORIES: [&str; 2] = ["data", "removed"];
@@ -76,7 +89,7 @@ pub(crate) struct Disk {
     pub(crate) faults: Arc<Faults>,
     directory: PathBuf,
     plan: DiskPlan,
-    device: (File, PathBuf),
+    device: Arc<Device>,
     /// The node's directory in the file system below the layer, while that is mounted.
     root: Option<File>,
     has_layer: bool,
@@ -96,13 +109,7 @@ impl Disk {
             unshare(CloneFlags::CLONE_NEWNS)?;
             let none = None::<&str>;
             mount(none, "/", none, MsFlags::MS_REC | MsFlags::MS_SLAVE, none)?;
-            // Not `O_TMPFILE`, which overlayfs has only since Linux 6.10.
-            let path = directory.join(format!("image-{}", std::process::id()));
-            let image =
-                File::options().read(true).write(true).create_new(true).mode(0o600).open(&path)?;
-            fs::remove_file(path)?;
-            image.set_len(SIZE)?;
-            loop_device::attach(&image)
+            Device::new(&directory).map(Arc::new)
         };
         let device = attach()
             .context(|| "a disk of its own needs root, loop devices and Linux 5.8".into())?;
@@ -133,7 +140,7 @@ impl Disk {
         let made = Command::new(program)
             .env("PATH", path)
             .args(options.split(' '))
-            .arg(&self.device.1)
+            .arg(&self.device.path)
             .output();
         let made = made.context(|| format!("{program} of the package {package} is needed"))?;
         if !made.status.success() {
@@ -147,7 +154,7 @@ impl Disk {
     }
 
     /// The directory of the file system below the layer.
-    pub(crate) fn root(&self) -> Result<PathBuf> {
+    fn root(&self) -> Result<PathBuf> {
         self.root.as_ref().map(path_of).ok_or_else(|| Error::new("its disk is not mounted"))
     }
 
@@ -161,16 +168,36 @@ impl Disk {
             if !fs::read(&path).is_ok_and(|there| there == text.as_bytes()) {
                 fs::create_dir_all(path.parent().unwrap_or(&root))?;
                 fs::write(&path, text)?;
-                File::open(&path)?.sync_all()?;
+                let file = File::open(&path)?;
+                file.sync_all().and_then(|()| self.note_change(&file))?;
             }
         }
+        // Otherwise the fault would hardly meet a read.
+        if let Some(layer) = self.layer.as_ref().filter(|_| self.faults.disturb_reads()) {
+            for (inode, _) in layer.below.inodes.all() {
+                layer.below.inodes.known(inode, |it| it.is_stale = true);
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the places, if there are any.
+    pub(crate) fn damage(&self, damage: &Damage, seed: u64) -> Result<Option<String>> {
+        files::damage((&self.root()?, &self.device), (damage, seed), |file| self.note_change(file))
+            .context(|| "damaging files".into())
+    }
+
+    /// A file was changed below the layer. The node sees that when it opens the file again.
+    fn note_change(&self, file: &File) -> io::Result<()> {
+        let inode = INodeNo(file.metadata()?.ino());
+        self.layer.iter().for_each(|it| it.below.inodes.known(inode, |it| it.is_stale = true));
         Ok(())
     }
 
     /// Saves all that the node has written so far.
     pub(crate) fn sync(&self) -> io::Result<()> {
         match (&self.layer, &self.root) {
-            (Some(layer), _) => layer.cache.sync_all(false),
+            (Some(layer), _) => layer.below.cache.sync_all(),
             (None, root) => root.iter().try_for_each(|root| Ok(syncfs(root)?)),
         }
     }
@@ -178,27 +205,39 @@ impl Disk {
     /// Drops what was not synced, except for parts that this seed chooses. The node has ended.
     pub(crate) fn lose_power(&mut self, torn: Option<u64>) -> Result<Option<String>> {
         let (root, failed) = (self.root()?, || "cutting the power".to_owned());
-        let cache = self.layer.as_ref().map(|layer| Arc::clone(&layer.cache));
+        let below = self.layer.as_ref().map(|layer| Arc::clone(&layer.below));
         let (mut remarks, mut writes) = (Vec::new(), Writes::default());
-        if let Some(cache) = &cache {
+        if let Some(cache) = below.as_ref().map(|it| &it.cache) {
             cache.catch_up().context(failed)?;
             if let Some(mut names) = cache.names() {
                 remarks.extend(names.lose(&root, torn).context(failed)?);
                 self.is_new = names.is_new;
             }
+            remarks.extend(lock(&cache.saved_by_host).map(|at| {
+                format!(
+                    "a `sync` on this host had saved all changes until {:.1?} before",
+                    since(at)
+                )
+            }));
         } else if torn.is_some() {
             writes = Writes::guess(&root).context(failed)?;
         }
-        loop_device::shut_down(&File::open(&root).context(failed)?, &self.device.0)
-            .context(failed)?;
-        let unsynced = cache.map(|cache| {
-            writes = std::mem::take(&mut *lock(&cache.writes));
-            std::mem::take(&mut *lock(&cache.unsynced))
+        let (tearing, root) = (
+            torn.map(|seed| Tearing::new(seed, self.plan.kind, below.is_some())),
+            File::open(&root).context(failed)?,
+        );
+        if tearing.as_ref().is_some_and(|it| it.commits) {
+            device::commit(&root).context(failed)?;
+        }
+        loop_device::shut_down(&{ root }, &self.device.file).context(failed)?;
+        let unsynced = below.map(|below| {
+            writes = std::mem::take(&mut *lock(&below.cache.writes));
+            std::mem::take(&mut *lock(&below.cache.unsynced))
         });
         self.unmount()?;
         self.mount(|root| {
             unsynced.unwrap_or_default().revert(root)?;
-            remarks.extend(torn.map(|seed| writes.keep_parts(root, seed)).transpose()?);
+            remarks.extend(tearing.map(|it| it.keep_parts(root, writes)).transpose()?);
             Ok(())
         })?;
         Ok((!remarks.is_empty()).then(|| remarks.join("; ")))
@@ -225,7 +264,7 @@ impl Disk {
     fn adjust_filler(&mut self) -> Result<()> {
         let is_full = !self.filled_by.is_empty();
         let kept = self.filler.take().filter(|_| is_full);
-        if let Some(mut names) = self.layer.as_ref().and_then(|layer| layer.cache.names()) {
+        if let Some(mut names) = self.layer.as_ref().and_then(|layer| layer.below.cache.names()) {
             names.set_full(is_full).context(|| "freeing the space of removed files".into())?;
         }
         if is_full {
@@ -243,7 +282,7 @@ impl Disk {
             }
             let filler = self.filler.insert(filler);
             if let Some(layer) = &self.layer {
-                *lock(&layer.cache.filler) = Arc::downgrade(filler);
+                *lock(&layer.below.cache.filler) = Arc::downgrade(filler);
             }
         }
         Ok(())
@@ -268,15 +307,16 @@ impl Disk {
 
     /// Mounts the disk. `change` is called before the node can see it.
     fn mount(&mut self, change: impl FnOnce(&Path) -> io::Result<()>) -> Result<()> {
+        // The image does not outlive the run, so barriers would sync it for nothing.
         let (kind, options) = match self.plan.kind {
             FileSystem::Xfs => ("xfs", ""),
+            FileSystem::Ext4Defaults => ("ext4", "nobarrier,noinit_itable"),
             // By default ext4 makes up for a missing sync before a rename, unlike other systems.
-            // The image does not outlive the run, so barriers would sync it for nothing.
             _ => ("ext4", "noauto_da_alloc,nobarrier,dioread_lock,noinit_itable"),
         };
         let failed = || format!("mounting {kind}");
         mount(
-            Some(&self.device.1),
+            Some(&self.device.path),
             &self.directory,
             Some(kind),
             MsFlags::MS_NOATIME,
@@ -298,7 +338,8 @@ impl Disk {
             let loses_names = self.plan.kind == FileSystem::Own;
             let names = loses_names.then(|| Names::new(root, hidden, self.is_new));
             let names = names.transpose().context(failed)?;
-            let layer = Mounted::new(&self.directory, root, names, Arc::clone(&self.faults));
+            let (below, faults) = ((&*root, Arc::clone(&self.device)), Arc::clone(&self.faults));
+            let layer = Mounted::new(&self.directory, below, (self.plan.kind, names), faults);
             self.layer = Some(layer.context(|| "mounting the FUSE layer".into())?);
         }
         self.adjust_filler()
@@ -335,6 +376,12 @@ impl Drop for Disk {
 /// A path that leads to an open file, whatever its name is and whatever is mounted above it.
 fn path_of(file: &File) -> PathBuf {
     format!("/proc/self/fd/{}", file.as_raw_fd()).into()
+}
+
+/// The positions of the pages that have these bytes.
+fn pages(range: &Range<u64>) -> impl Iterator<Item = u64> + use<> {
+    let first = if range.is_empty() { range.end } else { range.start - range.start % PAGE as u64 };
+    (first..range.end).step_by(PAGE)
 }
 
 fn nameless(directory: &Path) -> io::Result<File> {

@@ -6,6 +6,7 @@
 //!
 //! A change is saved or lost as a whole, and saving it also saves the earlier changes of its names.
 
+use super::device::commit;
 use super::path_of;
 use fastrand::Rng;
 use nix::errno::Errno;
@@ -28,7 +29,7 @@ const SHOWN_MAX: usize = 4;
 /// A name in a directory.
 #[derive(Clone)]
 pub(super) struct Entry {
-    directory: Arc<File>,
+    pub(super) directory: Arc<File>,
     /// The inode of the directory, and the name.
     key: (u64, OsString),
 }
@@ -66,8 +67,8 @@ pub(super) struct Names {
     numbers: u64,
     /// The inodes of that directory and of the node's.
     tops: [u64; 2],
-    /// For each inode, how many of its links are there.
-    hidden_links: HashMap<u64, u32>,
+    /// For each inode, how many of its links are there, and its bytes.
+    hidden_files: HashMap<u64, (u32, u64)>,
     hidden_bytes: u64,
     saved_at_limit: usize,
     /// Whether no directory was synced since the disk was formatted.
@@ -101,7 +102,7 @@ impl Names {
             log: Vec::new(),
             hidden: Arc::new(hidden),
             numbers: 0,
-            hidden_links: HashMap::new(),
+            hidden_files: HashMap::new(),
             hidden_bytes: 0,
             saved_at_limit: 0,
             is_new,
@@ -136,7 +137,23 @@ impl Names {
 
     /// How many links of this inode the node has removed.
     pub(super) fn hidden_links(&self, inode: u64) -> u32 {
-        self.hidden_links.get(&inode).copied().unwrap_or(0)
+        self.hidden_files.get(&inode).map_or(0, |it| it.0)
+    }
+
+    pub(super) fn has_changes(&self) -> bool {
+        !self.log.is_empty()
+    }
+
+    /// A file has changed its size.
+    pub(super) fn note_size(&mut self, file: &File) -> io::Result<()> {
+        if self.hidden_files.is_empty() {
+            return Ok(());
+        }
+        let about = file.metadata()?;
+        let Some((_, bytes)) = self.hidden_files.get_mut(&about.ino()) else { return Ok(()) };
+        self.hidden_bytes -= std::mem::replace(bytes, about.blocks() * 512);
+        self.hidden_bytes += *bytes;
+        self.free_space()
     }
 
     /// A directory is synced. The first time saves all names: even careful programs, such as etcd,
@@ -150,7 +167,7 @@ impl Names {
     /// power failure shows what is missing in it.
     pub(super) fn keep(&mut self, file: u64) -> io::Result<()> {
         self.save(|_, change| change.inode == Some(file));
-        self.commit()
+        commit(&self.hidden)
     }
 
     pub(super) fn sync_all(&mut self) {
@@ -179,7 +196,7 @@ impl Names {
             }
             self.discard(&change);
         }
-        self.commit()?;
+        commit(&self.hidden)?;
         let count = lost.len();
         let first: Vec<_> = lost.into_iter().rev().take(SHOWN_MAX).collect();
         let more = if count > SHOWN_MAX { ", ..." } else { "" };
@@ -212,17 +229,14 @@ impl Names {
     }
 
     fn count(&mut self, about: &Metadata, is_hidden: bool) {
-        let (links, bytes) = (self.hidden_links(about.ino()), about.blocks() * 512);
-        let (links, all) = if is_hidden {
-            (links + 1, self.hidden_bytes + bytes)
-        } else {
-            (links - 1, self.hidden_bytes - bytes)
-        };
-        self.hidden_bytes = all;
-        match links {
-            0 => self.hidden_links.remove(&about.ino()),
-            _ => self.hidden_links.insert(about.ino(), links),
-        };
+        let (links, bytes) = self.hidden_files.remove(&about.ino()).unwrap_or_default();
+        self.hidden_bytes -= bytes;
+        let (links, bytes) =
+            if is_hidden { (links + 1, about.blocks() * 512) } else { (links - 1, bytes) };
+        if links > 0 {
+            self.hidden_files.insert(about.ino(), (links, bytes));
+            self.hidden_bytes += bytes;
+        }
     }
 
     fn push(
@@ -245,7 +259,7 @@ impl Names {
         if is_final {
             let last = self.log.len() - 1;
             self.save(|index, _| index == last);
-            self.commit()?;
+            commit(&self.hidden)?;
         }
         self.free_space()
     }
@@ -260,19 +274,22 @@ impl Names {
             self.save(|index, _| index <= half);
         }
         self.saved_at_limit += before - self.log.len();
-        if self.log.len() < before { self.commit() } else { Ok(()) }
+        if self.log.len() < before { commit(&self.hidden) } else { Ok(()) }
     }
 
     /// Takes the chosen changes out of the log, and those that they depend on.
     fn save(&mut self, mut is_chosen: impl FnMut(usize, &Change) -> bool) {
-        let (mut names, mut directories) = (HashSet::new(), HashSet::new());
+        let (mut names, mut directories, mut emptied) =
+            (HashSet::new(), HashSet::new(), HashSet::new());
         for (index, change) in std::mem::take(&mut self.log).into_iter().enumerate().rev() {
             if is_chosen(index, &change)
-                || change.entries().any(|entry| names.contains(&entry.key))
+                || change.entries().any(|it| names.contains(&it.key) || emptied.contains(&it.key.0))
                 || change.inode.is_some_and(|inode| directories.contains(&inode))
             {
                 names.extend(change.entries().map(|entry| entry.key.clone()));
                 directories.extend(change.needs.iter().copied());
+                let removed = change.former.iter().filter(|(_, about)| about.is_dir());
+                emptied.extend(removed.map(|(_, about)| about.ino()));
                 self.discard(&change);
             } else {
                 self.log.push(change);
@@ -287,12 +304,6 @@ impl Names {
             // It is not there if the change was undone.
             let _ = delete(&hidden.path());
         }
-    }
-
-    /// Lets the file system below write its journal, which has all names, but no data.
-    fn commit(&self) -> io::Result<()> {
-        self.hidden.set_permissions(self.hidden.metadata()?.permissions())?;
-        self.hidden.sync_all()
     }
 }
 

@@ -2,65 +2,67 @@
 //! the record of what is not synced.
 
 use super::cache::Cache;
-use super::faults::{Fate, Faults};
+use super::data::Rest;
+use super::faults::{Access, Fate, Faults};
 use super::inodes::Inodes;
 use super::names::Entry;
 use crossbeam_channel::{Receiver, bounded};
-use fuser::{FileAttr, FileType, INodeNo, Owner};
+use fuser::{FileAttr, FileType, INodeNo, Notifier, Owner};
+use nix::libc::S_ISGID;
 use raftq_common::host_fault::Operation;
+use std::collections::HashMap;
 use std::ffi::OsStr;
 use std::fs::{self, File, Permissions};
-use std::os::unix::fs::{PermissionsExt, lchown};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, lchown};
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::{io, thread};
-
-/// A write that transfers no data.
-pub(super) const CHANGE: (Operation, usize) = (Operation::Write, 0);
 
 /// What an operation works on, in whichever thread.
 pub(super) struct Backend {
     pub(super) inodes: Inodes,
-    pub(super) cache: Arc<Cache>,
+    pub(super) cache: Cache,
     pub(super) faults: Arc<Faults>,
+    /// The number of the device that the layer is mounted from.
+    pub(super) device: u64,
+    pub(super) kernel: OnceLock<Notifier>,
+    /// The next handle. Each `open` gets a higher one.
+    pub(super) handles: AtomicU64,
+    /// By their threads, the writes that are under way.
+    pub(super) rests: Mutex<HashMap<u32, Rest>>,
+    /// Whether pages were not written since the last `syncfs`.
+    pub(super) has_unreported_error: AtomicBool,
 }
 
 impl Backend {
-    /// Calls `work` when an operation on so many bytes of a file has passed the faults, and `done`
-    /// when the node may have its result.
+    pub(super) fn new(root: File, cache: Cache, faults: Arc<Faults>, device: u64) -> Self {
+        let (inodes, (kernel, handles, rests, has_unreported_error)) =
+            (Inodes::new(root), Default::default());
+        Self { inodes, cache, faults, device, kernel, handles, rests, has_unreported_error }
+    }
+
+    pub(super) fn new_handle(&self) -> u64 {
+        self.handles.fetch_add(1, Ordering::SeqCst)
+    }
+
+    pub(super) fn decide(&self, access: Access, inode: INodeNo) -> Fate {
+        self.faults.decide(access, || self.inodes.name(inode))
+    }
+
+    /// Calls `work` when an operation without data has passed the faults, and `done` when the node
+    /// may have its result.
     pub(super) fn with_file<T>(
         self: &Arc<Self>,
-        (operation, bytes): (Operation, usize),
-        inode: INodeNo,
+        (operation, inode): (Operation, INodeNo),
         work: impl FnOnce(&Self, &File) -> io::Result<T> + Send + 'static,
         done: impl FnOnce(io::Result<T>) + Send + 'static,
     ) {
-        let fate = self.faults.decide(operation, bytes, || self.inodes.name(inode));
         self.pass(
-            fate,
+            self.decide(Access::of(operation, 0), inode),
             move |below, passed| work(below, &*passed.and(below.inodes.file(inode))?),
             done,
         );
-    }
-
-    /// The same for a write of data at an offset.
-    pub(super) fn write(
-        self: &Arc<Self>,
-        (inode, at, bytes): (INodeNo, u64, Vec<u8>),
-        is_write_back: bool,
-        done: impl FnOnce(io::Result<usize>) + Send + 'static,
-    ) {
-        let mut fate =
-            self.faults.decide(Operation::Write, bytes.len(), || self.inodes.name(inode));
-        fate.is_write_back = is_write_back;
-        let write = move |below: &Self, passed: io::Result<()>| {
-            let file = passed.and(below.inodes.file(inode))?;
-            if is_write_back {
-                below.cache.make_room(&file, at, bytes.len())?;
-            }
-            below.cache.write(&file, at, bytes, below.faults.may_sync_fail())
-        };
-        self.pass(fate, write, done);
     }
 
     /// The same for a change of an entry.
@@ -70,27 +72,9 @@ impl Backend {
         work: impl FnOnce(&Self, Entry) -> io::Result<T> + Send + 'static,
         done: impl FnOnce(io::Result<T>) + Send + 'static,
     ) {
-        let entry = self.entry(parent, name);
-        let fate = self.faults.decide(operation, 0, || self.inodes.name(parent).join(name));
+        let (entry, path) = (self.entry(parent, name), || self.inodes.name(parent).join(name));
+        let fate = self.faults.decide(Access::of(operation, 0), path);
         self.pass(fate, move |below, passed| work(below, passed.and(entry)?), done);
-    }
-
-    /// The same for a sync. `sync` gets whether it fails.
-    pub(super) fn with_sync(
-        self: &Arc<Self>,
-        inode: INodeNo,
-        sync: impl FnOnce(&Cache, &File, bool) -> io::Result<()> + Send + 'static,
-        done: impl FnOnce(io::Result<()>) + Send + 'static,
-    ) {
-        let work = move |below: &Self, passed: io::Result<()>| {
-            if passed.as_ref().is_err_and(|e| e.kind() == io::ErrorKind::Interrupted) {
-                return passed;
-            }
-            let file = below.inodes.file(inode);
-            let synced = file.and_then(|file| sync(&below.cache, &file, passed.is_err()));
-            passed.and(synced)
-        };
-        self.pass(self.faults.decide(Operation::Sync, 0, || self.inodes.name(inode)), work, done);
     }
 
     pub(super) fn entry(&self, parent: INodeNo, name: &OsStr) -> io::Result<Entry> {
@@ -116,19 +100,24 @@ impl Backend {
     ) -> io::Result<FileAttr> {
         let path = entry.path();
         make(&path)?;
-        lchown(&path, Some(owner.uid), Some(owner.gid))?;
-        mode.map_or(Ok(()), |mode| fs::set_permissions(&path, Permissions::from_mode(mode)))?;
+        // The file system below has applied the set-group-ID bit of the directory.
+        let inherits = entry.directory.metadata()?.mode() & S_ISGID != 0;
+        lchown(&path, Some(owner.uid), (!inherits).then_some(owner.gid))?;
+        if let Some(mode) = mode {
+            let inherited = if inherits && path.is_dir() { S_ISGID } else { 0 };
+            fs::set_permissions(&path, Permissions::from_mode(mode | inherited))?;
+        }
         let new = self.fresh(self.inodes.look_up(&path)?)?;
         self.cache.created(entry).map(|()| new)
     }
 
     /// A new file may have the inode of a former one.
     pub(super) fn fresh(&self, new: FileAttr) -> io::Result<FileAttr> {
-        self.cache.truncated(&*self.inodes.file(new.ino)?, 0).map(|()| new)
+        self.cache.renew(&*self.inodes.file(new.ino)?).map(|()| new)
     }
 
     /// An operation that has to wait does so in a thread of its own, and stops no other.
-    fn pass<T>(
+    pub(super) fn pass<T>(
         self: &Arc<Self>,
         fate: Fate,
         work: impl FnOnce(&Self, io::Result<()>) -> io::Result<T> + Send + 'static,
@@ -141,15 +130,17 @@ impl Backend {
             below.faults.wait_after(&fate);
             done(result);
         };
-        if !is_delayed {
-            return job();
-        }
-        // If no thread can be started, the job is still in the channel.
-        let (send, here) = bounded(1);
-        let (_, there) = (send.send(job), here.clone());
-        if thread::Builder::new().spawn(move || run(&there)).is_err() {
-            run(&here);
-        }
+        if is_delayed { aside(job) } else { job() }
+    }
+}
+
+/// Does a job in a thread of its own.
+pub(super) fn aside(job: impl FnOnce() + Send + 'static) {
+    // If no thread can be started, the job is still in the channel.
+    let (send, here) = bounded(1);
+    let (_, there) = (send.send(job), here.clone());
+    if thread::Builder::new().spawn(move || run(&there)).is_err() {
+        run(&here);
     }
 }
 

@@ -1,186 +1,212 @@
-//! Torn writes. After a power failure, some sectors of the latest unsynced writes are written
-//! again: in each file either the first ones, or any, as a disk may reorder them.
+//! Torn writes. After a power failure, some sectors of the unsynced writes are written again, as
+//! far as the file system could have kept them.
 
-use super::files::{self, Identity, identity};
+use super::files::{self, identity};
+use super::writes::{Change, Writes};
+use super::{PAGE, SECTOR};
 use fastrand::Rng;
+use raftq_common::host_fault::FileSystem;
+use raftq_kernel::file_blocks;
 use std::collections::btree_map::{BTreeMap, Entry};
-use std::collections::{HashMap, VecDeque};
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-/// A disk writes this many bytes completely or not at all.
-const SECTOR: usize = 512;
-
-/// The most bytes of writes that are remembered. Older ones are lost as a whole.
-const BYTES_MAX: usize = 32 << 20;
-
-/// The unsynced writes of a disk.
-#[derive(Default)]
-pub(super) struct Writes {
-    /// By their numbers, which give the order.
-    all: BTreeMap<u64, Write>,
-    of_file: HashMap<Identity, VecDeque<u64>>,
-    numbers: u64,
-    bytes: usize,
-    is_incomplete: bool,
+/// One torn power failure.
+pub(super) struct Tearing {
+    rng: Rng,
+    kind: FileSystem,
+    /// Whether the journal is written just before it, with all names and truncations.
+    pub(super) commits: bool,
 }
 
-struct Write {
-    file: Identity,
-    at: u64,
-    bytes: Vec<u8>,
+/// What the writes have made of a sector. The last one of a file may be short.
+struct Sector {
+    last: Vec<u8>,
+    /// What it was after one of the earlier writes, if there are any.
+    earlier: Option<Vec<u8>>,
+    writes: usize,
 }
 
-impl Write {
-    /// Its memory, here and when its sectors are put together.
-    fn cost(&self) -> usize {
-        self.bytes.capacity() + SECTOR
-    }
-}
+/// Sectors that survive together, with their positions.
+type Unit = Vec<(u64, Sector)>;
 
-impl Writes {
-    /// Without the layer the writes are unknown. This takes the ends of the files that were changed
-    /// last for them; what of that was synced makes no difference later.
-    pub(super) fn guess(root: &Path) -> io::Result<Self> {
-        let (mut paths, mut writes) = (Vec::new(), Self::default());
-        files::each(root, |path, file| {
-            file.metadata()?.modified().map(|time| paths.push((time, root.join(path))))
-        })?;
-        paths.sort();
-        for (_, path) in paths.iter().rev() {
-            let (file, mut latest) = (File::open(path)?, VecDeque::new());
-            let most = BYTES_MAX.saturating_sub(writes.bytes) / (super::PAGE + SECTOR);
-            for at in files::positions(&file)? {
-                latest.push_back(at);
-                if latest.len() > most {
-                    latest.pop_front();
-                    writes.is_incomplete = true;
-                }
-            }
-            for at in latest {
-                let mut page = vec![0; super::PAGE];
-                let len = file.read_at(&mut page, at)?;
-                page.truncate(len);
-                writes.push(identity(&file)?, at, page);
-            }
-        }
-        Ok(writes)
-    }
-
-    pub(super) fn push(&mut self, file: Identity, at: u64, bytes: Vec<u8>) {
-        let write = Write { file, at, bytes };
-        (self.numbers, self.bytes) = (self.numbers + 1, self.bytes + write.cost());
-        self.all.insert(self.numbers, write);
-        self.of_file.entry(file).or_default().push_back(self.numbers);
-        while self.bytes > BYTES_MAX
-            && let Some((_, oldest)) = self.all.pop_first()
-        {
-            (self.bytes, self.is_incomplete) = (self.bytes - oldest.cost(), true);
-            let numbers = self.of_file.entry(oldest.file).or_default();
-            numbers.pop_front();
-            if numbers.is_empty() {
-                self.of_file.remove(&oldest.file);
-            }
-        }
-    }
-
-    /// Forgets the writes of a file, and returns them.
-    pub(super) fn forget(&mut self, file: Identity) -> Vec<(u64, Vec<u8>)> {
-        let numbers = self.of_file.remove(&file).unwrap_or_default();
-        let writes = numbers.iter().filter_map(|number| self.all.remove(number));
-        writes.inspect(|it| self.bytes -= it.cost()).map(|it| (it.at, it.bytes)).collect()
-    }
-
-    pub(super) fn truncate(&mut self, file: Identity, size: u64) {
-        for (at, mut bytes) in self.forget(file).into_iter().filter(|(at, _)| *at < size) {
-            bytes.truncate((size - at) as usize);
-            self.push(file, at, bytes);
-        }
+impl Tearing {
+    /// Without the layer, it is not known which files were truncated.
+    pub(super) fn new(seed: u64, kind: FileSystem, has_layer: bool) -> Self {
+        let mut rng = Rng::with_seed(seed);
+        let commits = kind != FileSystem::Own && (rng.bool() || !has_layer);
+        Self { rng, kind, commits }
     }
 
     /// Returns how much was kept, for people.
-    pub(super) fn keep_parts(mut self, root: &Path, seed: u64) -> io::Result<String> {
-        let (mut rng, mut kept, mut all) = (Rng::with_seed(seed), 0, 0);
+    pub(super) fn keep_parts(mut self, root: &Path, mut writes: Writes) -> io::Result<String> {
+        let (mut kept, mut all) = (0, 0);
         files::each(root, |_, file| {
-            let mut lost = lost_sectors(file, &self.forget(identity(file)?))?;
-            if lost.is_empty() {
-                return Ok(());
+            let identity = identity(file)?;
+            let lost = self.lost_sectors(file, writes.take(identity))?;
+            all += lost.len();
+            // A journal puts such data into new blocks, to which the old file does not lead.
+            let is_unreachable = writes.truncated.contains(&identity)
+                && self.kind != FileSystem::Own
+                && !self.commits;
+            if !lost.is_empty() && !is_unreachable {
+                kept += self.tear(file, lost)?;
             }
-            let count = if lost.len() > 1 { rng.usize(1..lost.len()) } else { rng.usize(..=1) };
-            if rng.bool() {
-                rng.shuffle(&mut lost);
-            }
-            (kept, all) = (kept + count, all + lost.len());
-            lost[..count].iter().try_for_each(|(at, sector)| file.write_all_at(sector, *at))
+            Ok(())
         })?;
-        let limit = if self.is_incomplete { ", of the latest 32 MiB" } else { "" };
+        let limit = if writes.is_incomplete { ", of the latest 32 MiB" } else { "" };
         Ok(format!("{kept} of {all} unsynced sectors were kept{limit}"))
     }
-}
 
-/// The sectors that these writes would change, in the order of their positions.
-fn lost_sectors(file: &File, writes: &[(u64, Vec<u8>)]) -> io::Result<Vec<(u64, Vec<u8>)>> {
-    let stored = |at| {
-        let mut sector = vec![0; SECTOR];
-        let len = file.read_at(&mut sector, at)?;
-        sector.truncate(len);
-        io::Result::Ok(sector)
-    };
-    let mut sectors = BTreeMap::new();
-    for (at, bytes) in writes {
-        let (mut at, mut rest) = (*at, &bytes[..]);
+    /// Returns how many sectors were kept.
+    fn tear(&mut self, file: &File, lost: BTreeMap<u64, Sector>) -> io::Result<usize> {
+        let end = lost.last_key_value().map_or(0, |(at, it)| at + it.last.len() as u64);
+        let mut units = self.units(file, lost)?;
+        let (count, is_shuffled) = match self.rng.u8(..8) {
+            0 => (0, false),
+            1 => (units.len(), false),
+            _ if units.len() < 2 => (self.rng.usize(..=units.len()), self.rng.bool()),
+            _ => (self.rng.usize(1..units.len()), self.rng.bool()),
+        };
+        if is_shuffled {
+            self.rng.shuffle(&mut units);
+        }
+        let size = file.metadata()?.len();
+        let limit = if self.may_grow() { u64::MAX } else { size };
+        for unit in &units[..count] {
+            let is_earlier = is_shuffled && unit.len() == 1 && self.rng.u8(..3) == 0;
+            for (at, Sector { last, earlier, .. }) in unit {
+                let bytes = earlier.as_ref().filter(|_| is_earlier).unwrap_or(last);
+                let len = limit.saturating_sub(*at).min(bytes.len() as u64);
+                file.write_all_at(&bytes[..len as usize], *at)?;
+            }
+        }
+        let has_zeros = matches!(self.kind, FileSystem::Own | FileSystem::Ext4Defaults);
+        if has_zeros && self.may_grow() && end > size && self.rng.u8(..4) == 0 {
+            file.set_len(end)?;
+        }
+        Ok(units[..count].iter().map(Vec::len).sum())
+    }
+
+    /// ext4 has the size of a file in its journal, and which of its new blocks are written.
+    fn may_grow(&self) -> bool {
+        self.kind != FileSystem::Ext4Defaults || self.commits
+    }
+
+    fn units(&self, file: &File, lost: BTreeMap<u64, Sector>) -> io::Result<Vec<Unit>> {
+        let (mut units, size) = (BTreeMap::<u64, Unit>::new(), file.metadata()?.len());
+        for (at, sector) in lost {
+            let is_new =
+                self.kind == FileSystem::Ext4Defaults && file_blocks::position(file, at)?.is_none();
+            if self.may_grow() || (!is_new && at < size) {
+                let first = if is_new { at - at % PAGE as u64 } else { at };
+                units.entry(first).or_default().push((at, sector));
+            }
+        }
+        Ok(units.into_values().collect())
+    }
+
+    /// The sectors that these writes would change, by their positions.
+    fn lost_sectors(&mut self, file: &File, all: Vec<Change>) -> io::Result<BTreeMap<u64, Sector>> {
+        let mut sectors = BTreeMap::new();
+        for change in all {
+            match change {
+                Change::Written(at, bytes) => self.apply(file, &mut sectors, at, &bytes)?,
+                Change::Settled(range) => {
+                    let first = range.start - range.start % SECTOR as u64;
+                    while let Some((&at, _)) = sectors.range(first..range.end).next() {
+                        sectors.remove(&at);
+                    }
+                }
+            }
+        }
+        let mut lost = BTreeMap::new();
+        for (at, sector) in sectors {
+            if sector.last != stored(file, at)? {
+                lost.insert(at, sector);
+            }
+        }
+        Ok(lost)
+    }
+
+    fn apply(
+        &mut self,
+        file: &File,
+        sectors: &mut BTreeMap<u64, Sector>,
+        mut at: u64,
+        mut rest: &[u8],
+    ) -> io::Result<()> {
         while !rest.is_empty() {
             let offset = at as usize % SECTOR;
             let (part, later) = rest.split_at(rest.len().min(SECTOR - offset));
             let sector = match sectors.entry(at - offset as u64) {
                 Entry::Occupied(sector) => sector.into_mut(),
-                Entry::Vacant(place) => place.insert(stored(at - offset as u64)?),
+                Entry::Vacant(place) => {
+                    let last = stored(file, *place.key())?;
+                    place.insert(Sector { last, earlier: None, writes: 0 })
+                }
             };
-            sector.resize(sector.len().max(offset + part.len()), 0);
-            sector[offset..][..part.len()].copy_from_slice(part);
+            // Each of the earlier writes has the same chance.
+            if sector.writes > 0 && self.rng.usize(..sector.writes) == 0 {
+                sector.earlier = Some(sector.last.clone());
+            }
+            sector.writes += 1;
+            sector.last.resize(sector.last.len().max(offset + part.len()), 0);
+            sector.last[offset..][..part.len()].copy_from_slice(part);
             (at, rest) = (at + part.len() as u64, later);
         }
+        Ok(())
     }
-    let mut lost = Vec::new();
-    for (at, sector) in sectors {
-        if sector != stored(at)? {
-            lost.push((at, sector));
-        }
-    }
-    Ok(lost)
+}
+
+fn stored(file: &File, at: u64) -> io::Result<Vec<u8>> {
+    let mut sector = vec![0; SECTOR];
+    let len = file.read_at(&mut sector, at)?;
+    sector.truncate(len);
+    Ok(sector)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::collections::BTreeSet;
 
-    /// A file of 8 sectors after a power failure, of which a write of ones was not synced.
-    fn torn(seed: u64, truncated_to: u64) -> Vec<u8> {
+    /// A file of 8 sectors of zeros after a power failure. Ones were written, and then `change`.
+    fn torn(seed: u64, change: impl Fn(&mut Writes, files::Identity)) -> Vec<u8> {
         let directory = tempfile::tempdir().expect("a directory");
         let path = directory.path().join("wal");
         std::fs::write(&path, [0; 8 * SECTOR]).expect("a file");
         let file = identity(&File::open(&path).expect("a file")).expect("its inode");
         let mut writes = Writes::default();
         writes.push(file, 0, vec![1; 8 * SECTOR]);
-        writes.truncate(file, truncated_to);
-        writes.keep_parts(directory.path(), seed).expect("it can be written");
+        change(&mut writes, file);
+        let tearing = Tearing::new(seed, FileSystem::Own, true);
+        tearing.keep_parts(directory.path(), writes).expect("it can be written");
         std::fs::read(&path).expect("a file")
     }
 
     #[test]
-    fn some_whole_sectors_of_a_write_are_kept_as_the_seed_decides() {
-        for seed in 0..20 {
-            let bytes = torn(seed, u64::from(u32::MAX));
+    fn none_some_or_all_whole_sectors_of_a_write_are_kept_as_the_seed_decides() {
+        let kinds = (0..50).map(|seed| {
+            let bytes = torn(seed, |_, _| {});
             assert!(bytes.chunks(SECTOR).all(|sector| sector.iter().all(|it| *it == sector[0])));
-            assert!(bytes.contains(&0) && bytes.contains(&1), "seed {seed}");
-            assert_eq!(bytes, torn(seed, u64::from(u32::MAX)));
-        }
+            assert_eq!(bytes, torn(seed, |_, _| {}));
+            (bytes.contains(&0), bytes.contains(&1))
+        });
+        assert_eq!(kinds.collect::<BTreeSet<_>>().len(), 3);
+    }
+
+    #[test]
+    fn a_sector_may_be_as_after_any_of_its_writes() {
+        let twice = |writes: &mut Writes, file| writes.push(file, 0, vec![2; SECTOR]);
+        assert_eq!((0..100).map(|seed| torn(seed, twice)[0]).collect::<BTreeSet<_>>().len(), 3);
     }
 
     #[test]
     fn what_was_truncated_away_does_not_come_back() {
-        assert!((0..20).all(|seed| !torn(seed, 2 * SECTOR as u64)[2 * SECTOR..].contains(&1)));
+        let truncate = |writes: &mut Writes, file| writes.truncate(file, 2 * SECTOR as u64);
+        assert!((0..20).all(|seed| !torn(seed, truncate)[2 * SECTOR..].contains(&1)));
     }
 }

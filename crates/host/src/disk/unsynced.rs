@@ -1,100 +1,154 @@
-//! What a failed sync leaves behind.
+//! The pages that are not synced, and what a failed sync leaves behind.
 //!
-//! Linux marks the pages as clean although they were not written. So reads see the new data, and
-//! the next sync succeeds, but direct reads see the old data, and a power failure brings it back,
-//! unless the page was changed again. The layer imitates this for writes that were made while
-//! syncs were to fail.
+//! Linux marks the pages of a failed sync as clean although they were not written. So reads see the
+//! new data while it is cached, and the next sync succeeds. The file system below does write such a
+//! page, so the layer remembers what the device had, and puts that back.
 
-use super::PAGE;
+use super::device::Device;
 use super::files::{self, Identity, identity};
-use std::collections::btree_map::{BTreeMap, Entry};
+use super::{PAGE, pages};
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io;
+use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-/// Pages by file and position.
-#[derive(Default)]
-pub(super) struct Unsynced(BTreeMap<Identity, BTreeMap<u64, Page>>);
+/// The most bytes that the kernel may write together with one of them.
+const FOLIO_MAX: u64 = 2 << 20;
 
-struct Page {
-    /// What the disk has.
-    stored: Vec<u8>,
-    /// Whether no sync will write it.
-    is_lost: bool,
+#[derive(Default)]
+pub(super) struct Unsynced(BTreeMap<Identity, Pages>);
+
+/// The pages of a file, by their positions.
+#[derive(Default)]
+struct Pages {
+    /// Those that the next sync writes.
+    dirty: BTreeSet<u64>,
+    /// What the device had when a sync of a page failed; `None` stands for zeros. Such a page is
+    /// *lost* unless it is dirty again.
+    stored: BTreeMap<u64, Option<Vec<u8>>>,
+}
+
+impl Pages {
+    fn lost(&self, range: &Range<u64>) -> impl Iterator<Item = (u64, &[u8])> {
+        let first = range.start - range.start % PAGE as u64;
+        let lost = self.stored.range(first..range.end).filter(|it| !self.dirty.contains(it.0));
+        lost.map(|(at, page)| (*at, contents(page.as_ref())))
+    }
+
+    fn take_dirty(&mut self, range: &Range<u64>) -> Vec<u64> {
+        let first = range.start - range.start % PAGE as u64;
+        let taken: Vec<u64> = self.dirty.range(first..range.end).copied().collect();
+        for at in &taken {
+            self.dirty.remove(at);
+        }
+        taken
+    }
 }
 
 impl Unsynced {
-    /// Called before a write. `may_fail` is whether the next sync may.
-    pub(super) fn write(
-        &mut self,
-        inode: Identity,
-        file: &File,
-        at: u64,
-        len: usize,
-        may_fail: bool,
-    ) -> io::Result<()> {
-        if !may_fail && !self.0.contains_key(&inode) {
-            return Ok(());
-        }
-        let pages = self.0.entry(inode).or_default();
-        for at in (at - at % PAGE as u64..at + len as u64).step_by(PAGE) {
-            match pages.entry(at) {
-                Entry::Occupied(page) => page.into_mut().is_lost = false,
-                Entry::Vacant(place) if may_fail => {
-                    let mut stored = vec![0; PAGE];
-                    file.read_at(&mut stored, at)?;
-                    place.insert(Page { stored, is_lost: false });
-                }
-                Entry::Vacant(_) => {}
-            }
-        }
-        Ok(())
+    pub(super) fn has_dirty(&self) -> bool {
+        self.0.values().any(|it| !it.dirty.is_empty())
     }
 
-    /// A file is synced; `None`: all.
-    pub(super) fn sync(&mut self, file: Option<Identity>, has_failed: bool) {
-        self.0.retain(|identity, pages| {
-            if file.is_none_or(|file| file == *identity) {
-                pages.retain(|_, page| {
-                    page.is_lost |= has_failed;
-                    page.is_lost
-                });
+    pub(super) fn is_dirty_outside(&self, file: Identity, range: &Range<u64>) -> bool {
+        let dirty = self.0.get(&file).and_then(|it| it.dirty.first().zip(it.dirty.last()));
+        dirty.is_some_and(|(first, last)| first + PAGE as u64 <= range.start || *last >= range.end)
+    }
+
+    /// Whether a sync of a part of this file might leave out some of its pages.
+    pub(super) fn is_scattered(&self, file: Identity) -> bool {
+        let dirty = self.0.get(&file).and_then(|it| it.dirty.first().zip(it.dirty.last()));
+        dirty.is_some_and(|(first, last)| first / FOLIO_MAX != last / FOLIO_MAX)
+    }
+
+    pub(super) fn write(&mut self, file: Identity, range: &Range<u64>) {
+        self.0.entry(file).or_default().dirty.extend(pages(range));
+    }
+
+    /// These bytes were cut off, or replaced by a hole.
+    pub(super) fn discard(&mut self, file: Identity, range: &Range<u64>) {
+        let Some(all) = self.0.get_mut(&file) else { return };
+        let is_inside = |at: u64| range.start <= at && at + PAGE as u64 <= range.end;
+        all.dirty.retain(|at| !is_inside(*at));
+        all.stored.retain(|at, _| !is_inside(*at));
+        // The zeros in a part of a page are a write.
+        let edges = [range.start, range.end].into_iter().filter(|at| at % PAGE as u64 != 0);
+        let edges = edges.map(|at| at - at % PAGE as u64);
+        all.dirty.extend(edges.filter(|at| all.stored.contains_key(at)));
+    }
+
+    /// A sync saves this part of a file.
+    pub(super) fn save(&mut self, file: Identity, range: &Range<u64>) {
+        let Entry::Occupied(mut entry) = self.0.entry(file) else { return };
+        let all = entry.get_mut();
+        for at in all.take_dirty(range) {
+            all.stored.remove(&at);
+        }
+        if all.dirty.is_empty() && all.stored.is_empty() {
+            entry.remove();
+        }
+    }
+
+    pub(super) fn save_all(&mut self) {
+        for file in self.0.keys().copied().collect::<Vec<_>>() {
+            self.save(file, &super::WHOLE_FILE);
+        }
+    }
+
+    /// A sync of this part of a file fails. Returns the pages that it had to write.
+    pub(super) fn lose(
+        &mut self,
+        file: &File,
+        range: &Range<u64>,
+        device: &Device,
+    ) -> io::Result<Vec<u64>> {
+        let Some(all) = self.0.get_mut(&identity(file)?) else { return Ok(Vec::new()) };
+        let lost = all.take_dirty(range);
+        for at in &lost {
+            if let Entry::Vacant(place) = all.stored.entry(*at) {
+                place.insert(device.page(file, *at)?);
             }
-            !pages.is_empty()
-        });
+        }
+        Ok(lost)
     }
 
     /// Turns what was read from the page cache at this position into what the disk has.
     pub(super) fn show_disk(&self, file: Identity, at: u64, bytes: &mut [u8]) {
-        let Some(pages) = self.0.get(&file) else { return };
-        let end = at + bytes.len() as u64;
-        for (start, page) in pages.range(at - at % PAGE as u64..end).filter(|it| it.1.is_lost) {
-            let (from, to) = (at.max(*start), end.min(start + PAGE as u64));
+        let range = at..at + bytes.len() as u64;
+        for (start, page) in self.0.get(&file).into_iter().flat_map(|it| it.lost(&range)) {
+            let (from, to) = (at.max(start), range.end.min(start + PAGE as u64));
             bytes[(from - at) as usize..(to - at) as usize]
-                .copy_from_slice(&page.stored[(from - start) as usize..(to - start) as usize]);
+                .copy_from_slice(&page[(from - start) as usize..(to - start) as usize]);
         }
     }
 
-    /// A file was cut to this size, or is new.
-    pub(super) fn truncate(&mut self, inode: Identity, size: u64) {
-        if let Some(pages) = self.0.get_mut(&inode) {
-            pages.retain(|at, _| at + PAGE as u64 <= size);
-        }
+    /// These pages have left the node's page cache, so the new data of lost ones is gone.
+    pub(super) fn evict(&self, file: &File, range: &Range<u64>) -> io::Result<()> {
+        let Some(all) = self.0.get(&identity(file)?) else { return Ok(()) };
+        all.lost(range).try_for_each(|(at, page)| put_back(file, at, page))
     }
 
     /// After a power failure, puts the old data back.
     pub(super) fn revert(&self, root: &Path) -> io::Result<()> {
-        if self.0.is_empty() {
+        if self.0.values().all(|it| it.stored.is_empty()) {
             return Ok(());
         }
         files::each(root, |_, file| {
-            let about = file.metadata()?;
-            let pages = self.0.get(&identity(file)?).into_iter().flatten();
-            pages.filter(|(_, page)| page.is_lost).try_for_each(|(at, page)| {
-                let len = about.len().saturating_sub(*at).min(PAGE as u64);
-                file.write_all_at(&page.stored[..len as usize], *at)
-            })
+            let mut stored = self.0.get(&identity(file)?).into_iter().flat_map(|it| &it.stored);
+            stored.try_for_each(|(at, page)| put_back(file, *at, contents(page.as_ref())))
         })
     }
+}
+
+fn contents(page: Option<&Vec<u8>>) -> &[u8] {
+    page.map_or(&[0; PAGE], Vec::as_slice)
+}
+
+/// Writes a page, but not beyond the end of its file.
+fn put_back(file: &File, at: u64, page: &[u8]) -> io::Result<()> {
+    let len = file.metadata()?.len().saturating_sub(at).min(PAGE as u64);
+    file.write_all_at(&page[..len as usize], at)
 }

@@ -4,12 +4,13 @@ use super::{
     Context, Fault, HostFault, Impact, Limit, Needs, NodeHost, Observed, Properties, Remark, refuse,
 };
 use crate::rules::actions::{Grammar, ValueForm, WithoutValue, Written, is_short};
-use crate::rules::values::Size;
+use crate::rules::model::format::share;
 use crate::rules::values::scalar::{self, show};
 use crate::rules::values::schema_forms::forms;
+use crate::rules::values::{Chance, Size};
 use crate::time::Nanos;
 use crate::yaml::document::Node;
-use crate::yaml::reader::Reader;
+use crate::yaml::reader::{Object, Reader};
 use crate::yaml::word::{Word, all_words};
 use raftq_common::Result;
 use raftq_common::file_operations::FilePoint;
@@ -41,6 +42,9 @@ pub enum DiskFault {
 /// The most bits or pages of a file that are damaged.
 const DAMAGE_MAX: u64 = 100_000;
 
+/// A limit of FUSE.
+const LOCKED_BY_SYNC: &str = "changes of a file wait for its sync, unlike on ext4";
+
 const EACH: &str = "each";
 
 const EVERYTHING: [Operation; 3] = [Operation::Read, Operation::Write, Operation::Sync];
@@ -70,10 +74,12 @@ fields!(SLOW, slow_schema:
     "rate": String = "Bytes per second, such as `1MB/s`.",
     "of": Operations = "Which operations. Default: all.",
     "files": String = "A pattern for names or paths in the data directory, such as `*.wal`.",
+    "chance": Chance = "The share of these operations that is slow. Default: 100%.",
 );
 fields!(ERROR, error_schema:
     "of": Operations = "Which operations. Default: all.",
     "files": String = "A pattern for names or paths in the data directory, such as `*.wal`.",
+    "chance": Chance = "The share of these operations that fails. Default: 100%.",
     "times": u32 = "How many operations fail in each activation. Default: all.",
 );
 fields!(DAMAGE, damage_schema:
@@ -248,8 +254,7 @@ fn slow(reader: &mut Reader<'_>, node: &Node) -> Option<HostFault> {
         let size = |text: &str| scalar::size(text.trim_end_matches("/s").trim_end_matches("/S"));
         Some(reader.scalar(node, "bytes per second, such as 1MB/s", size)?.value)
     });
-    let of = reader.field(&object, "of", operations);
-    Some(io(of, reader.field(&object, "files", pattern), Effect::Slow { by, jitter, rate }))
+    Some(of_some(reader, &object, Effect::Slow { by, jitter, rate }))
 }
 
 fn error(reader: &mut Reader<'_>, node: &Node) -> Option<HostFault> {
@@ -259,8 +264,17 @@ fn error(reader: &mut Reader<'_>, node: &Node) -> Option<HostFault> {
     let object = reader.object(node, "`error`", ERROR)?;
     let times = reader.field(&object, "times", Reader::whole_u32);
     let effect = Effect::Error(times.map_or(u64::MAX, |times| times.value.into()));
-    let of = reader.field(&object, "of", operations);
-    Some(io(of, reader.field(&object, "files", pattern), effect))
+    Some(of_some(reader, &object, effect))
+}
+
+/// The fault with this effect on the operations that `of`, `files` and `chance` select.
+fn of_some(reader: &mut Reader<'_>, object: &Object<'_>, effect: Effect) -> HostFault {
+    HostFault::Disk(DiskFault::Io(IoFault {
+        of: reader.field(object, "of", operations).unwrap_or_else(|| EVERYTHING.into()),
+        files: reader.field(object, "files", pattern),
+        effect,
+        chance: reader.field(object, "chance", Reader::chance).map(|it| it.value.0),
+    }))
 }
 
 fn damage(reader: &mut Reader<'_>, node: &Node) -> Option<HostFault> {
@@ -285,6 +299,7 @@ fn io(of: Option<Vec<Operation>>, files: Option<String>, effect: Effect) -> Host
         of: of.unwrap_or_else(|| EVERYTHING.into()),
         files,
         effect,
+        chance: None,
     }))
 }
 
@@ -296,7 +311,7 @@ fn pattern(reader: &mut Reader<'_>, node: &Node) -> Option<String> {
     Some(reader.text(node)?.value)
 }
 
-fn io_shown(IoFault { of, files, effect }: &IoFault) -> String {
+fn io_shown(IoFault { of, files, effect, chance }: &IoFault) -> String {
     let of: Vec<&str> = of.iter().map(|it| it.word()).collect();
     let of = format!("{} of {}", of.join(", "), files.as_deref().unwrap_or("all files"));
     let what = match *effect {
@@ -323,7 +338,9 @@ fn io_shown(IoFault { of, files, effect }: &IoFault) -> String {
             "slow".to_owned() + &parts.map(Option::unwrap_or_default).concat()
         }
     };
-    format!("{what} for {of}")
+    let part =
+        chance.map_or(String::new(), |it| format!("{}% of ", (share(it) * 1e6).round() / 1e4));
+    format!("{what} for {part}{of}")
 }
 
 fn damage_shown(Damage { how, files, count }: &Damage) -> String {
@@ -383,7 +400,11 @@ impl Fault for DiskFault {
             Self::Full => host.limit(context.rule, Limit::DiskFull)?,
             Self::Io(fault) => host.disturb_io(context.rule, fault, context.seed)?,
         }
-        Ok(None)
+        let delays_syncs = |it: &IoFault| {
+            it.of.contains(&Operation::Sync)
+                && !matches!(it.effect, Effect::Error(_) | Effect::Trace)
+        };
+        Ok(matches!(self, Self::Io(it) if delays_syncs(it)).then(|| LOCKED_BY_SYNC.into()))
     }
 
     fn heal(&self, host: &mut dyn NodeHost, context: Context<'_>) -> Result<Observed> {

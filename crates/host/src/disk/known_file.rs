@@ -1,0 +1,89 @@
+//! What the layer knows of the kernel's state of a file above it: its cached pages, and the errors
+//! that its descriptors have yet to get.
+
+use super::{PAGE, pages};
+use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
+use std::ops::Range;
+
+/// How many of the threads that have opened a file are remembered.
+const OPENERS_MAX: usize = 16;
+
+#[derive(Default)]
+pub(super) struct KnownFile {
+    /// The pages that ext4 would have cached, and whether FUSE has. It keeps no page of which it
+    /// has seen only a part, and none after a change of the size by a truncation.
+    cached: BTreeMap<u64, bool>,
+    /// Whether the next `open` has to empty the cache.
+    pub(super) is_stale: bool,
+    /// Whether it has unsynced changes that no fault of writes could fail, since it is mapped.
+    pub(super) has_mapped_changes: bool,
+    /// The latest threads that have opened it.
+    pub(super) openers: VecDeque<u32>,
+    /// Descriptors with a lower handle were open when a sync has last failed.
+    failed_before: u64,
+    /// Those of them that have got the error.
+    informed: HashSet<u64>,
+    /// By handle and thread, what a write with `O_DSYNC` is about to sync.
+    to_sync: HashMap<(u64, u32), Range<u64>>,
+}
+
+impl KnownFile {
+    /// Returns whether the kernel may keep its cache.
+    pub(super) fn open(&mut self, thread: u32) -> bool {
+        self.openers.retain(|it| *it != thread);
+        self.openers.push_front(thread);
+        self.openers.truncate(OPENERS_MAX);
+        let is_stale = std::mem::take(&mut self.is_stale);
+        if is_stale {
+            self.cached.clear();
+        }
+        !is_stale
+    }
+
+    /// The kernel reads these bytes into its cache. Returns whether ext4 would have had them there.
+    pub(super) fn read(&mut self, range: &Range<u64>) -> bool {
+        let misses = pages(range).filter(|at| self.cached.insert(*at, true) != Some(false));
+        misses.count() == 0
+    }
+
+    pub(super) fn write(&mut self, range: &Range<u64>, is_direct: bool) {
+        for at in pages(range) {
+            if is_direct {
+                self.cached.remove(&at);
+            } else {
+                *self.cached.entry(at).or_default() |=
+                    range.start <= at && at + PAGE as u64 <= range.end;
+            }
+        }
+    }
+
+    pub(super) fn resize(&mut self, size: u64) {
+        self.cached.split_off(&size);
+        self.cached.values_mut().for_each(|it| *it = false);
+    }
+
+    /// Whether FUSE lacks a page that ext4 would have cached. The caller has to give it to FUSE.
+    pub(super) fn take_missing(&mut self, at: u64) -> bool {
+        self.cached.get_mut(&at).is_some_and(|it| !std::mem::replace(it, true))
+    }
+
+    pub(super) fn expect_sync(&mut self, caller: (u64, u32), range: Range<u64>) {
+        let all = self.to_sync.entry(caller).or_insert_with(|| range.clone());
+        *all = all.start.min(range.start)..all.end.max(range.end);
+    }
+
+    pub(super) fn take_expected_sync(&mut self, caller: (u64, u32)) -> Option<Range<u64>> {
+        self.to_sync.remove(&caller)
+    }
+
+    /// Pages were not written. No descriptor has `next_handle` yet.
+    pub(super) fn fail(&mut self, next_handle: u64) {
+        self.failed_before = next_handle;
+        self.informed.clear();
+    }
+
+    /// Whether a descriptor has yet to get an error. By fsync(2), it gets it once.
+    pub(super) fn take_error(&mut self, handle: u64) -> bool {
+        handle < self.failed_before && self.informed.insert(handle)
+    }
+}
