@@ -13,7 +13,7 @@ use super::runs::{Ended, Runs};
 use super::space::{Plan, Space};
 use super::state::{State, whole_line};
 use super::symptom::violated;
-use super::{episodes, page, pairs, survey};
+use super::{default_disk, episodes, page, pairs, survey};
 use confirm::Suspicions;
 use fastrand::Rng;
 use raftq_common::clock::{now, since};
@@ -302,6 +302,7 @@ impl Hunt {
             let episodes = episodes::begun(&ended.run(), None);
             status.say(&self.record(&mut state, &plan, &ended)?);
             suspicions.add(&state, (&plan, &ended), episodes)?;
+            waiting.extend(plan_on_default_disk(space, &mut state, &plan));
             self.save(space, &mut state, status)?;
             if has_to_end(no_room, self.left_fault(&ended), &state, status)? {
                 break;
@@ -458,6 +459,16 @@ impl Hunt {
         space.is_quick &= !self.keeps_timeouts;
         Ok(space)
     }
+}
+
+/// Plans the repetitions that the run needs which was recorded last.
+fn plan_on_default_disk(space: &Space, state: &mut State, plan: &Plan) -> Vec<Plan> {
+    if !space.chooses_disk() || state.is_in_memory {
+        return Vec::new();
+    }
+    let repetitions = default_disk::repetitions(&state.found, state.count(), plan);
+    state.planned.extend(repetitions.clone());
+    repetitions
 }
 
 /// Whether a hunt ends, because it has reached a `limit` or has left a `fault` in the cluster.

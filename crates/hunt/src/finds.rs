@@ -55,9 +55,15 @@ pub(super) struct ViolatingRun {
     /// The family of the faults in that episode.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(super) after: String,
-    /// Whether the power failed on raftq's strict disk, or on ext4.
+    /// Whether the power failed on raftq's strict disk, or on another one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) is_strict: Option<bool>,
+    /// Whether that was an ext4 with the default options.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) has_default_disk: bool,
+    /// How many repetitions of its run have held on such a disk.
+    #[serde(default)]
+    pub(super) held_on_default_disk: usize,
     /// The panic of each node in its run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) panics: Vec<String>,
@@ -134,6 +140,8 @@ impl ViolatingRun {
             anomaly: evidence.map(|it| it.anomaly.clone()).unwrap_or_default(),
             after,
             is_strict: faults.contains(&Fault::PowerFailure).then(|| plan.has_strict_disk()),
+            has_default_disk: plan.has_default_disk(),
+            held_on_default_disk: 0,
             panics: summary.panics.iter().map(ToString::to_string).collect(),
         })
     }

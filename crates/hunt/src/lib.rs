@@ -40,6 +40,7 @@ mod attempts;
 mod blame;
 pub mod campaign;
 mod candidates;
+mod default_disk;
 mod diagram;
 mod doubts;
 mod editable_scenario;

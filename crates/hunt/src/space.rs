@@ -54,7 +54,6 @@ const CLUSTERS: [(u8, bool); 12] = [
 const BUSY: usize = 1;
 
 /// What runs are made of.
-#[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
 pub(super) struct Space {
     pub(super) faults: BTreeSet<Fault>,
     /// Scenarios to which steps are added, in turn.
@@ -72,8 +71,6 @@ pub(super) struct Space {
     pub(super) is_quick: bool,
     /// The file system of the nodes, if their adapter has chosen one.
     own_disk: Option<FileSystem>,
-    /// Whether a find after the first start is still to be tried on ext4.
-    pub(super) repeats_first_start: bool,
     /// Moves that only show a known bug again, or that the adapter cannot make.
     pub(super) spent: BTreeSet<String>,
     /// Faults that only show a known bug again.
@@ -109,6 +106,9 @@ pub(super) struct Plan {
     pub(super) stretches: Stretches,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) pairs: Vec<Attempt>,
+    /// The name of the violating run that it repeats on a default ext4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) repeats: Option<String>,
 }
 
 impl Plan {
@@ -116,6 +116,10 @@ impl Plan {
     pub(super) fn has_strict_disk(&self) -> bool {
         let disk = &self.scenario["cluster"]["disk"];
         disk.is_null() || *disk == json!(FileSystem::Own)
+    }
+
+    pub(super) fn has_default_disk(&self) -> bool {
+        self.scenario["cluster"]["disk"] == json!(FileSystem::Ext4Defaults)
     }
 
     /// Its adapter, with the variants.
@@ -287,7 +291,6 @@ impl Space {
             spares_majority: false,
             is_quick: false,
             own_disk: adapter.clone().with_disk(None, &[]).disk().map(|it| it.kind),
-            repeats_first_start: false,
             spent: impossible.map(String::from).collect(),
             spent_faults: BTreeSet::new(),
             started: BTreeSet::new(),
@@ -324,9 +327,7 @@ impl Space {
         let Some((turn, (mut plan, profile))) = found else { return Ok(None) };
         let (picker, mut steps) = (MovePicker::new(&profile, choice, &self.spent), Vec::new());
         let is_strict = run.is_multiple_of(5);
-        let is_due = run.is_multiple_of(FIRST_START_EVERY)
-            || picker.is_empty()
-            || (self.repeats_first_start && !is_strict);
+        let is_due = run.is_multiple_of(FIRST_START_EVERY) || picker.is_empty();
         let mut fixed = if choice.has_openings() { openings::of_run(run) } else { Vec::new() };
         fixed.splice(..0, (wants_start(&profile) && is_due).then_some(at_start));
         // A run with openings has nothing else, so that the openings of later runs begin soon.
@@ -423,7 +424,7 @@ impl Space {
         (plan, profile)
     }
 
-    /// Where the power fails, some runs have raftq's strict disk, and the others ext4.
+    /// Where the power fails, some runs have raftq's strict disk, and the others a default ext4.
     fn choose_disk(&self, plan: &mut Plan, is_strict: bool) {
         let has = |fault| plan.faults.iter().any(|all| all.contains(&fault));
         let cluster = &mut plan.scenario["cluster"];
@@ -433,7 +434,8 @@ impl Space {
         let is_strict =
             is_strict && (&self.faults - &self.spent_faults).contains(&Fault::StrictDisk);
         if has(Fault::PowerFailure) && cluster["disk"].is_null() {
-            cluster["disk"] = json!(self.own_disk.or((!is_strict).then_some(FileSystem::Ext4)));
+            cluster["disk"] =
+                json!(self.own_disk.or((!is_strict).then_some(FileSystem::Ext4Defaults)));
         }
     }
 
@@ -532,22 +534,20 @@ mod tests {
     }
 
     #[test]
-    fn a_find_after_the_first_start_is_tried_on_ext4_and_then_left_out() {
+    fn the_first_start_meets_the_strict_disk_until_it_is_left_out() {
         let (mut space, reach) = (embedded(), &Reachability::default());
         let first_start = |space: &Space, run| {
             let plan = nth(space, run, &[], reach).expect("a plan");
             plan.faults[0].contains(&Fault::FirstStart).then(|| plan.has_strict_disk())
         };
         assert_eq!([0, 13].map(|run| first_start(&space, run)), [Some(true), None]);
-        space.repeats_first_start = true;
-        assert_eq!(first_start(&space, 13), Some(false));
         space.leave_out_faults(&[Fault::FirstStart]);
         assert_eq!(nth(&space, 14, &["first start"], reach), None);
     }
 
     #[test]
     fn the_disk_of_an_adapter_counts_for_a_find() {
-        for (disk, is_strict) in [(FileSystem::Own, true), (FileSystem::Ext4, false)] {
+        for (disk, is_strict) in [(FileSystem::Own, true), (FileSystem::Ext4Defaults, false)] {
             let space = Space { own_disk: Some(disk), ..embedded() };
             for run in [0, 3] {
                 let plan =

@@ -3,7 +3,6 @@
 mod result;
 
 use super::attempts::Reachability;
-use super::fault::Fault;
 use super::finds::{self, Known, ViolatingRun};
 use super::loads::ELECTION_MS;
 use super::move_choice::Chosen;
@@ -94,10 +93,6 @@ pub(super) struct State {
     /// The finds that do not count.
     #[serde(skip)]
     pub(super) known: Known,
-    /// How many episodes have cut the power on ext4.
-    on_ext4: u64,
-    /// How many of them have done so before the first start was synced.
-    pub(super) first_starts_on_ext4: u64,
     /// The kinds of messages that were seen.
     kinds: BTreeSet<String>,
     elections_ms: Vec<u64>,
@@ -216,12 +211,6 @@ impl State {
                 (*made, *complete) = (*made + 1, *complete + u64::from(is_reached));
             }
             self.learn_reach(plan, moves, *came);
-        }
-        if plan.scenario["cluster"]["disk"] == "ext4" {
-            for faults in plan.faults.iter().take(shown.episodes.len()) {
-                self.on_ext4 += u64::from(faults.contains(&Fault::PowerFailure));
-                self.first_starts_on_ext4 += u64::from(faults.contains(&Fault::FirstStart));
-            }
         }
         self.kinds.extend(shown.kinds.iter().map(|kind| kind.word().to_owned()));
         self.episodes += shown.episodes.len() as u64;

@@ -10,7 +10,7 @@ use crate::situations::{self, Observations};
 use crate::space::Plan;
 use crate::state::{HELD, SUSPECTED, State, TRACED, whole_line};
 use crate::symptom::{is_about_time, violated};
-use crate::{doubts, survey, yaml};
+use crate::{default_disk, doubts, survey, yaml};
 use raftq_common::Error;
 use raftq_results::facts::Fact;
 use raftq_results::gap::Missing;
@@ -80,7 +80,9 @@ impl Hunt {
 
 /// Adds a run to the state of a hunt. It writes no file.
 pub(crate) fn count(state: &mut State, plan: &Plan, ended: &Ended) -> Counted {
-    state.planned.retain(|planned| planned != plan);
+    if let Some(at) = state.planned.iter().position(|planned| planned == plan) {
+        state.planned.remove(at);
+    }
     let counted = match &ended.result {
         Err(error) => {
             let facts: Vec<_> = StoredRun::at(&ended.run()).facts().collect();
@@ -139,7 +141,10 @@ fn judge(
     match (why_inconclusive(summary, path), reached) {
         (Some(why), _) | (None, Reached::Nothing(why)) => Counted::new("undecided", Some(why)),
         (None, Reached::Traces) => Counted::new(TRACED, None),
-        (None, Reached::Pairs | Reached::NonePlanned) => Counted::new(HELD, None),
+        (None, Reached::Pairs | Reached::NonePlanned) => {
+            default_disk::count_held(&mut state.found, plan);
+            Counted::new(HELD, None)
+        }
     }
 }
 

@@ -1,8 +1,8 @@
 //! Each violation ends its run, so later runs skip what would only show the same find again. After
 //! a find in nodes that write no file, they skip all restarts. After a find that follows the first
-//! start, they skip that move, once it has been tried on ext4. After a find only on the strict
-//! disk, they skip that disk. After the same find twice, and in a fifth of all runs, they skip its
-//! fault; without a fault, the moves that have led to it twice.
+//! start, they skip that move. After a find only on the strict disk, they skip that disk. After the
+//! same find twice, and in a fifth of all runs, they skip its fault; without a fault, the moves
+//! that have led to it twice.
 
 use crate::blame;
 use crate::fault::Fault;
@@ -27,19 +27,12 @@ pub(super) fn avoid_repeats(space: &mut Space, state: &mut State, status: &mut S
     }
     // A fault is used again when its bug has turned out not to need it.
     space.spent_faults.clear();
-    space.repeats_first_start = false;
     for (bug, all) in finds::by_bug(&state.found) {
         let runs = all.last().map_or(0, |found| found.run());
         let is_frequent = all.len() > 1 && all.len() as u64 * FREQUENT >= runs;
         let family = if bug == all[0].key() { all[0].after.as_str() } else { "" };
         let is_strict = all.iter().all(|found| found.is_strict == Some(true));
         let faults: &[Fault] = match Fault::named(family) {
-            Some(Fault::FirstStart)
-                if is_strict && state.first_starts_on_ext4 == 0 && space.chooses_disk() =>
-            {
-                space.repeats_first_start = true;
-                &[]
-            }
             Some(Fault::FirstStart) => &[Fault::FirstStart],
             _ if is_strict => &[Fault::StrictDisk],
             _ if is_frequent => blame::faults_of(family),

@@ -1,7 +1,7 @@
 //! The result of a hunt, as it is printed.
 
 use super::{State, TRACED, whole_line};
-use crate::fault::Fault;
+use crate::default_disk;
 use crate::finds::{self, ViolatingRun};
 use crate::runs::first_line;
 use raftq_report::headline;
@@ -11,24 +11,6 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 impl State {
-    /// Whether the power failures of a bug need a stricter file system than ext4.
-    fn disk_text(&self, all: &[&ViolatingRun]) -> Option<String> {
-        let is_strict =
-            all.iter().map(|found| found.is_strict).min()?.filter(|_| !self.is_in_memory)?;
-        let is_at_start = all.iter().all(|it| Fault::named(&it.after) == Some(Fault::FirstStart));
-        let on_ext4 = if is_at_start { self.first_starts_on_ext4 } else { self.on_ext4 };
-        Some(if is_strict && on_ext4 == 0 {
-            "seen with raftq's strict disk, and not yet tried on ext4".into()
-        } else if is_strict {
-            format!(
-                "seen only with raftq's strict disk, which loses each name that was not synced; \
-                 on ext4 in 0 of {on_ext4} such power failures"
-            )
-        } else {
-            "it needs no stricter file system than ext4".into()
-        })
-    }
-
     /// The result. `options` name the cluster, if it ran already.
     pub(crate) fn text(&self, out: &Path, options: &[String]) -> String {
         let mut lines = vec![format!(
@@ -128,7 +110,7 @@ impl State {
         if all.iter().all(|found| found.run() <= self.earlier) {
             add("earlier", "found before the hunt was resumed");
         }
-        add("disk", &self.disk_text(all).unwrap_or_default());
+        add("disk", &default_disk::text(all).filter(|_| !self.is_in_memory).unwrap_or_default());
         add("report", &format!("{at}/report.html"));
         let retested = out.join(format!("{}-again/report.html", all[0].run()));
         if retested.exists() {
