@@ -108,10 +108,13 @@ fn a_fault_with_a_chance_meets_that_share_of_the_operations() {
 
 #[test]
 fn only_a_default_ext4_writes_a_file_that_replaces_another() {
-    for (kind, kept) in [(FileSystem::Ext4Defaults, "new new"), (FileSystem::Ext4, "")] {
+    for (kind, kept) in [(FileSystem::Ext4Defaults, "new new1"), (FileSystem::Ext4, "1")] {
         let mut host = Host::new(Some(DiskPlan { kind, layer: true, sync_after_start: false }));
-        shell(&mut host, "echo old >a; echo old >b; sync a b; echo new >t; mv t a");
+        shell(&mut host, "echo old >a; echo old >b; echo >c; sync a b; echo new >t; mv t a");
         host.node.ask("(f := open('b', 'w')).write('new'), f.close()");
+        // The end of the node is no `close` for this.
+        host.node.ask("os.write(g := os.open('c', 2 | os.O_TRUNC), b'1'), os.fsync(g)");
+        host.node.ask("os.pwrite(g, b'2', 0)");
         // The kernel writes them in the background.
         let device = "$(findmnt -no SOURCE -t ext4 --mountpoint $PWD)";
         let idle = format!(
@@ -119,7 +122,7 @@ fn only_a_default_ext4_writes_a_file_that_replaces_another() {
         );
         shell(&mut host, &format!("{idle}; for n in 1 2 3; do echo >$n; sync $n; done"));
         host.restart(Some("power_failure"));
-        assert_eq!(shell(&mut host, "cat a b"), kept);
+        assert_eq!(shell(&mut host, "cat a b c"), kept);
     }
 }
 

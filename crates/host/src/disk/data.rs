@@ -5,12 +5,13 @@ use super::faults::{Access, Fate};
 use super::files::identity;
 use super::known_file::KnownFile;
 use super::passthrough::{Backend, aside};
-use super::{PAGE, WHOLE_FILE, caller};
+use super::{PAGE, WHOLE_FILE, caller, path_of};
 use crate::lock;
 use fuser::INodeNo;
 use nix::errno::Errno;
 use nix::libc::{O_DIRECT, O_DSYNC};
 use raftq_common::host_fault::Operation;
+use raftq_common::process::Stat;
 use std::fs::File;
 use std::io;
 use std::ops::Range;
@@ -147,6 +148,7 @@ impl Backend {
         only_data: bool,
         done: impl FnOnce(io::Result<()>) + Send + 'static,
     ) {
+        self.finish_closes();
         let (expected, is_mapped) = self.inodes.known(call.inode, |it| {
             (it.take_expected_sync((call.handle, call.thread)), it.has_mapped_changes)
         });
@@ -207,6 +209,25 @@ impl Backend {
             self.kernel.get().map_or(Ok(()), |kernel| kernel.store(inode, at, &page[..len]))?;
         }
         Ok(())
+    }
+
+    /// A `close` makes a default ext4 write a file that was emptied. But the kill before a power
+    /// failure closes files, too, so those of an ending process wait for a sign of life.
+    pub(super) fn close(&self, inode: INodeNo, thread: u32) -> io::Result<()> {
+        if self.inodes.known(inode, |it| std::mem::take(&mut it.was_emptied)) {
+            lock(&self.closed).push(self.inodes.file(inode)?);
+            if !Stat::of(thread).is_some_and(Stat::is_ending) {
+                self.finish_closes();
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn finish_closes(&self) {
+        let closed = std::mem::take(&mut *lock(&self.closed));
+        for file in closed {
+            drop(File::open(path_of(&file)));
+        }
     }
 
     /// A `syncfs` of the node.

@@ -17,6 +17,8 @@ pub(super) struct KnownFile {
     pub(super) is_stale: bool,
     /// Whether it has unsynced changes that no fault of writes could fail, since it is mapped.
     pub(super) has_mapped_changes: bool,
+    /// Whether it was truncated to nothing, and not closed since.
+    pub(super) was_emptied: bool,
     /// The latest threads that have opened it.
     pub(super) openers: VecDeque<u32>,
     /// Descriptors with a lower handle were open when a sync has last failed.

@@ -191,6 +191,7 @@ impl Filesystem for Layer {
                     below.inodes.known(inode, |it| it.resize(size));
                 }
                 below.cache.resize(file, size)?;
+                below.inodes.known(inode, |it| it.was_emptied |= size == 0);
             }
             let (last_access, last_modification) = (timespec(accessed)?, timespec(modified)?);
             let times = Timestamps { last_access, last_modification };
@@ -335,20 +336,18 @@ impl Filesystem for Layer {
     }
 
     fn open(&self, by: &Request, inode: INodeNo, _: OpenFlags, _: bool, reply: ReplyOpen) {
+        self.below.finish_closes();
         let (handle, flags) = open(&self.below, inode, by.pid());
         reply.opened(handle, flags);
     }
 
-    fn flush(&self, _: &Request, inode: INodeNo, _: FileHandle, _: LockOwner, reply: ReplyEmpty) {
-        if self.kind != FileSystem::Ext4Defaults {
+    fn flush(&self, by: &Request, inode: INodeNo, _: FileHandle, _: LockOwner, reply: ReplyEmpty) {
+        if self.kind == FileSystem::Ext4Defaults {
+            reply!(reply, self.below.close(inode, by.pid()));
+        } else {
             // The kernel does not ask again.
-            return reply.error(io::Error::from(Errno::ENOSYS).into());
+            reply.error(io::Error::from(Errno::ENOSYS).into());
         }
-        // A `close` makes ext4 write a file that was truncated.
-        reply!(
-            reply,
-            self.below.inodes.file(inode).and_then(|it| File::open(path_of(&it)).map(drop))
-        );
     }
 
     fn read(

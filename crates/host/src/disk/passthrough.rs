@@ -33,13 +33,15 @@ pub(super) struct Backend {
     pub(super) rests: Mutex<HashMap<u32, Rest>>,
     /// Whether pages were not written since the last `syncfs`.
     pub(super) has_unreported_error: AtomicBool,
+    /// The files that were closed above, and not yet below.
+    pub(super) closed: Mutex<Vec<Arc<File>>>,
 }
 
 impl Backend {
     pub(super) fn new(root: File, cache: Cache, faults: Arc<Faults>, device: u64) -> Self {
-        let (inodes, (kernel, handles, rests, has_unreported_error)) =
+        let (inodes, (kernel, handles, rests, has_unreported_error, closed)) =
             (Inodes::new(root), Default::default());
-        Self { inodes, cache, faults, device, kernel, handles, rests, has_unreported_error }
+        Self { inodes, cache, faults, device, kernel, handles, rests, has_unreported_error, closed }
     }
 
     pub(super) fn new_handle(&self) -> u64 {
