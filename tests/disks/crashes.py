@@ -1,0 +1,143 @@
+"""Part 3: a power failure leaves one of the states that the manual lists, and no other."""
+
+import time
+
+import name_model
+from file_model import FileModel
+from generator import Generator
+from history import History, State, Synced
+from node import Node, Unjudged, Violation
+from operations import PAGE, Failed
+
+# ext4 commits its journal after 5 s, which no canary shows.
+LONGEST_SECONDS = 4
+CANARIES = ["canary1", "canary2", "canary3", "canary4"]
+CANARY_DESCRIPTOR = 100
+
+
+def generate(random):
+    generator = Generator(random, {})
+    has_errors = generator.has_data and random.random() < 0.3
+    generator.weights |= {"failed_sync": 2, "fdatasync": 2} if has_errors else {}
+    generator.populate()
+    generator.extend(random.randint(4, 16))
+    generator.power_failure()
+    return generator.sequence
+
+
+def check(disks, kind, sequence):
+    """Returns the kinds of states that the power failure has left."""
+    if not sequence or sequence[-1][0] != "power_failure":
+        raise Unjudged("there is no power failure")
+    is_torn = sequence[-1][1] is not None
+    with Node(disks.raftq, kind) as node:
+        canaries = Canaries(node)
+        events = play(node, canaries, sequence[:-1])
+        scan = node.apply(sequence[-1])
+    canaries.check(scan, is_torn)
+    state = State.decode({path: found for path, found in scan.items() if path not in CANARIES})
+    return judge(events, state, kind == "ext4_defaults", is_torn)
+
+
+def expected(kind):
+    common = {
+        *("lost data", "lost data outside a synced range", "a lost name", "a torn name"),
+        *("lost data after a failed and a good sync", "no torn sector", "all torn sectors"),
+        *("the first torn sectors", "a selection of torn sectors", "a sector of an earlier write"),
+        "zeros at the end",
+    }
+    if kind == "own":
+        return common | {"an empty replacement", "new data over truncated data", "reordered names"}
+    return common | {"a written replacement", "a name without a sync of its directory"}
+
+
+def play(node, canaries, sequence):
+    history, events = History(State({}, {})), []
+    is_failing = had_fault = False
+    for operation in sequence:
+        result = node.apply(operation)
+        if operation[0] in ("fail", "heal"):
+            is_failing, had_fault = operation[0] == "fail", True
+        new = history.events(operation, result)
+        if isinstance(result, Failed) and result.error == "EIO" and not is_failing:
+            if not had_fault:
+                raise Violation("an error without a fault", f"{operation} returns {result}")
+            # The manual does not say whether a sync that reports an earlier error saves anything.
+            for event in new:
+                if isinstance(event, Synced):
+                    event.is_old_error = True
+        events += new
+        if "syncfs" in operation:
+            canaries.write()
+    return events
+
+
+def judge(events, state, is_ordered, is_torn):
+    strict = name_model.strict_selections(events, is_torn and not is_ordered)
+    if is_ordered:
+        commits = name_model.journal_commits(events, is_torn)
+        candidates = [(name_model.changes(events, commit), commit) for commit in commits]
+    else:
+        commit = len(events) + 1 if is_torn else max(name_model.syncs(events), default=0)
+        candidates = [(selection, commit) for selection in strict]
+    trees = [(name_model.tree(events, selection), commit) for selection, commit in candidates]
+    commits = sorted({commit for tree, commit in trees if tree == state.entries})
+    if not commits:
+        details = f"{state.entries} is none of {len(trees)} states, of which one is {trees[0][0]}"
+        raise Violation("names that the manual does not list", details)
+    objections = {}
+    for commit in commits:
+        files = [
+            (FileModel(file, events, commit, is_ordered, is_torn), contents)
+            for file, contents in state.contents.items()
+        ]
+        found = {model.file: model.objection(contents) for model, contents in files}
+        if not any(found.values()):
+            outcomes = name_outcomes(events, state, strict[0], is_torn)
+            return outcomes.union(*(model.outcomes(contents) for model, contents in files))
+        objections |= {f"the file with mode {file} has {why}": 0 for file, why in found.items() if why}
+    raise Violation("contents that the manual does not list", "; or ".join(objections))
+
+
+def name_outcomes(events, state, synced, is_torn):
+    changes = name_model.changes(events)
+    ends = range(len(changes) + 1)
+    in_order = [name_model.tree(events, synced.union(changes[:end])) for end in ends]
+    by_journal = name_model.changes(events, max(name_model.syncs(events), default=0))
+    has_more = state.entries != in_order[0]
+    holds = {
+        "a lost name": state.entries != in_order[-1],
+        "a name without a sync of its directory": has_more and not is_torn,
+        "a torn name": has_more and state.entries != name_model.tree(events, by_journal) and is_torn,
+        "reordered names": state.entries not in in_order,
+    }
+    return {outcome for outcome, is_true in holds.items() if is_true}
+
+
+class Canaries:
+    """Files with an unsynced write, which a `sync` on the host or the kernel's write-back saves.
+
+    A torn power failure may save one, too. There are several, so that it seldom saves all.
+    """
+
+    def __init__(self, node):
+        self.node, self.byte, self.began = node, 0, time.monotonic()
+        self.write()
+        # It also is the first sync of a directory, which saves more than later ones.
+        node.apply(("sync", ".", "fsync"))
+        node.apply(("sync", ".", "syncfs"))
+        self.write()
+
+    def write(self):
+        self.byte += 1
+        for name in CANARIES:
+            self.node.apply(("open", CANARY_DESCRIPTOR, name, "WRONLY|CREAT", 0o777))
+            self.node.apply(("write", CANARY_DESCRIPTOR, 0, PAGE, self.byte))
+            self.node.apply(("close", CANARY_DESCRIPTOR))
+
+    def check(self, scan, is_torn):
+        saved = [scan.get(name) == (0o777, [(self.byte, PAGE)]) for name in CANARIES]
+        if all(saved) if is_torn else any(saved):
+            raise Unjudged("a canary was saved")
+        if time.monotonic() - self.began > LONGEST_SECONDS:
+            raise Unjudged("the journal's timer may have expired")
