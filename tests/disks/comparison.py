@@ -17,6 +17,8 @@ def check(disks, kind, sequence):
     with Node(disks.raftq, kind) as node, Node(disks.kernel, kind) as reference:
         for operation in sequence:
             result, right = node.apply(operation), reference.apply(operation)
+            if isinstance(result, dict) and isinstance(right, dict):
+                result, right = without(result, right), without(right, result)
             if result != right:
                 details = f"{operation} returns {result}, and on ext4 {right}"
                 raise Violation(f"{operation[0]} differs", details)
@@ -25,3 +27,7 @@ def check(disks, kind, sequence):
 
 def expected(_kind):
     return set()
+
+
+def without(scan, other):
+    return {path: found for path, found in scan.items() if other.get(path) != found}

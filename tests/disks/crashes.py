@@ -7,18 +7,19 @@ from file_model import FileModel
 from generator import Generator
 from history import History, State, Synced
 from node import Node, Unjudged, Violation
-from operations import PAGE, Failed
+from operations import PAGE
 
 # ext4 commits its journal after 5 s, which no canary shows.
 LONGEST_SECONDS = 4
 CANARIES = ["canary1", "canary2", "canary3", "canary4"]
 CANARY_DESCRIPTOR = 100
+AROUND_ERRORS = {"failed_sync": 4, "fdatasync": 3, "dontneed": 2, "read": 3}
 
 
 def generate(random):
     generator = Generator(random, {})
     has_errors = generator.has_data and random.random() < 0.3
-    generator.weights |= {"failed_sync": 2, "fdatasync": 2} if has_errors else {}
+    generator.weights |= AROUND_ERRORS if has_errors else {}
     generator.populate()
     generator.extend(random.randint(4, 16))
     generator.power_failure()
@@ -52,21 +53,13 @@ def expected(kind):
 
 
 def play(node, canaries, sequence):
-    history, events = History(State({}, {})), []
-    is_failing = had_fault = False
+    history, errors, events = History(State({}, {})), Errors(), []
     for operation in sequence:
-        result = node.apply(operation)
         if operation[0] in ("fail", "heal"):
-            is_failing, had_fault = operation[0] == "fail", True
-        new = history.events(operation, result)
-        if isinstance(result, Failed) and result.error == "EIO" and not is_failing:
-            if not had_fault:
-                raise Violation("an error without a fault", f"{operation} returns {result}")
-            # The manual does not say whether a sync that reports an earlier error saves anything.
-            for event in new:
-                if isinstance(event, Synced):
-                    event.is_old_error = True
-        events += new
+            errors.is_failing = operation[0] == "fail"
+        for event in history.events(operation, node.apply(operation)):
+            errors.follow(event)
+            events.append(event)
         if "syncfs" in operation:
             canaries.write()
     return events
@@ -112,6 +105,27 @@ def name_outcomes(events, state, synced, is_torn):
         "reordered names": state.entries not in in_order,
     }
     return {outcome for outcome, is_true in holds.items() if is_true}
+
+
+class Errors:
+    """After a fault, a descriptor gets at most one EIO for the syncs that have failed."""
+
+    def __init__(self):
+        self.is_failing = False
+        # For each file with a failed sync, the descriptions that have got the error.
+        self.informed = {}
+
+    def follow(self, event):
+        if not isinstance(event, Synced) or event.is_ok:
+            return
+        description = event.description
+        if self.is_failing:
+            self.informed[description.file] = {description}
+        elif description in self.informed.get(description.file, {description}):
+            raise Violation("an error without a fault", event)
+        else:
+            self.informed[description.file].add(description)
+            event.is_old_error = True
 
 
 class Canaries:

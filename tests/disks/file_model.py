@@ -6,10 +6,9 @@ of sizes.
 
 from collections import defaultdict
 
-from history import Closed, NamesChanged, Resized, Synced, SyncedAll, Written, Zeroed
-from operations import PAGE, SECTOR
+from history import Closed, Evicted, NamesChanged, Read, Resized, Synced, SyncedAll, Written, Zeroed
+from operations import PER_PAGE, SECTOR
 
-PER_PAGE = PAGE // SECTOR
 # "The kernel may round a range up to the 2 MiB around it."
 ROUNDING = (2 << 20) // SECTOR
 
@@ -31,8 +30,9 @@ class FileModel:
         self.memory = defaultdict(int)
         # What each sector may be without tearing, after its next sync, and by tearing.
         self.saved, self.dirty, self.versions = defaultdict(lambda: {0}), {}, defaultdict(set)
-        # The sectors that a failed sync has marked as written.
-        self.dropped = set()
+        # The sectors that a failed sync has marked as written, and those that left the cache then.
+        self.dropped, self.evicted = set(), set()
+        self.wrong_read = None
         self.size = self.least_size = self.greatest_size = 0
         # The versions of each page that has no block yet, and the pages that may have one.
         self.new_pages, self.old_pages = defaultdict(list), set()
@@ -46,6 +46,8 @@ class FileModel:
 
     def objection(self, contents):
         """Why the file cannot have these contents, or None."""
+        if self.wrong_read:
+            return self.wrong_read
         if not self.least_size <= contents.size <= self.greatest_size:
             return f"{contents.size} sectors, not {self.least_size} to {self.greatest_size}"
         for sector in sorted(contents.sectors.keys() | self.saved.keys()):
@@ -105,6 +107,10 @@ class FileModel:
                 self._sync(sectors) if is_ok else self._fail_sync()
             case SyncedAll(True):
                 self._sync(None)
+            case Evicted(self.file, is_certain=True) if not self.dirty:
+                self.evicted = set(self.dropped)
+            case Read(self.file, sectors, contents, is_direct):
+                self._read(sectors, contents, is_direct)
             case Closed(self.file) if self.is_ordered and self.was_emptied:
                 self.is_written_early = True
             case NamesChanged("rename", before, after) if None in after.values():
@@ -118,12 +124,19 @@ class FileModel:
             self.dirty[sector] = self.saved[sector] | {self.memory[sector]}
             self.versions[sector].add(self.memory[sector])
             self.dropped.remove(sector)
+            self.evicted.discard(sector)
         for sector in sectors:
             self.memory[sector], self.dirty[sector] = byte, {byte}
             if not self.has_lost_truncation:
                 self.versions[sector].add(byte)
         for page in pages - self.old_pages:
             self.new_pages[page].append([self.memory[sector] for sector in page])
+
+    def _read(self, sectors, contents, is_direct):
+        for sector in self.dropped if is_direct else self.evicted:
+            byte = contents.sectors.get(sector, 0)
+            if sector in sectors and byte not in self.saved[sector]:
+                self.wrong_read = f"shown {byte} in sector {sector}, which is not on the disk"
 
     def _zero(self, sectors, is_truncation, is_committed):
         used = [sector for sector in self.memory if sector in sectors]

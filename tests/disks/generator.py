@@ -22,11 +22,11 @@ DATA = {
     **{"store": 5, "load": 3, "msync": 2, "munmap": 1, "kill": 0.5},
 }
 NAMES = {
-    **{"create": 2, "mkdir": 3, "rmdir": 3, "rename": 5, "unlink": 1, "link": 1, "linkat": 0.5},
+    **{"create": 3, "mkdir": 3, "rmdir": 3, "rename": 5, "unlink": 1, "link": 1, "linkat": 0.5},
     **{"sync": 3},
 }
 ATTRIBUTES = {"symlink": 2, "chmod": 1, "chgrp": 1, "utimes": 2, "stat": 4, "fstat": 3, "scan": 0.5}
-ALWAYS = ["write", "open", "mkdir", "rmdir", "rename", "sync"]
+ALWAYS = ["write", "open", "create", "mkdir", "rmdir", "rename", "sync"]
 # The share of the sequences that use each flag of `open`.
 FLAGS = {"APPEND": 0.25, "TRUNC": 0.3, "DSYNC": 0.4, "SYNC": 0.2, "DIRECT": 0.3, "TMPFILE": 0.15}
 
@@ -184,8 +184,8 @@ class Generator:
         if not (old := self.existing(peers)):
             return
         how = self.random.choice(["replace"] * 6 + ["noreplace", "exchange"])
-        if how == "exchange" or self.chance(0.25):
-            new = self.existing(peers) or old
+        if how == "exchange" or self.chance(0.3):
+            new = self.existing([path for path in peers if path != old]) or old
         else:
             new = self.new_path(FILE_NAMES if is_file else DIRECTORY_NAMES)
         self.emit("rename", old, new, how)
@@ -304,6 +304,8 @@ class Generator:
     def existing(self, paths):
         if self.is_wild and self.chance(0.1):
             return self.any_path()
+        if paths and self.chance(0.3):
+            return paths[-1]
         return self.random.choice(paths) if paths else None
 
     def any_path(self):

@@ -8,7 +8,7 @@ import posixpath
 from dataclasses import dataclass
 
 from node import Violation, process_of
-from operations import SECTOR, SKIPPED, Failed
+from operations import SECTOR, SKIPPED, Failed, is_io_error
 
 ROOT = 0
 
@@ -94,13 +94,15 @@ class Read:
     file: int
     sectors: range
     contents: "Contents"
+    is_direct: bool = False
 
 
 @dataclass
 class Evicted:
-    """Clean pages of the file may have left the cache."""
+    """Clean pages of the file may have left the cache. With `is_certain`, they have."""
 
     file: int
+    is_certain: bool = False
 
 
 @dataclass
@@ -165,7 +167,7 @@ class History:
         name, *arguments = operation
         if not isinstance(result, Failed):
             return list(getattr(self, name, lambda *_: [])(result, *arguments))
-        if result.error not in ("EIO", "EROFS", "EFAULT"):
+        if not is_io_error(result):
             return []
         return list(getattr(self, f"failed_{name}", lambda *_: [])(result, *arguments))
 
@@ -191,9 +193,11 @@ class History:
 
     def read(self, runs, number, offset, length):
         description = self.descriptors[number]
-        if "DIRECT" in description.flags:
+        read = self._read(description.file, runs, offset, length)
+        read.is_direct = "DIRECT" in description.flags
+        if read.is_direct:
             yield Evicted(description.file)
-        yield self._read(description.file, runs, offset, length)
+        yield read
 
     def scan(self, scan):
         state = State.decode(scan)
@@ -255,7 +259,8 @@ class History:
             yield Closed(file)
 
     def dontneed(self, _, number):
-        yield Evicted(self.descriptors[number].file)
+        file = self.descriptors[number].file
+        yield Evicted(file, all(mapped.file != file for mapped in self.mappings.values()))
 
     def mmap(self, _, number):
         self.mappings[number] = self.descriptors[number]

@@ -15,6 +15,7 @@ from typing import NamedTuple
 
 SECTOR = 512
 PAGE = 4096
+PER_PAGE = PAGE // SECTOR
 # Sequences use the start of a file, and a region that no sync of a range near the start reaches.
 FAR = 4 << 20
 MAPPED = FAR + (1 << 20)
@@ -47,6 +48,10 @@ class Mapping(NamedTuple):
     address: int
     # An O_PATH descriptor, which does not keep the file open.
     file: int
+
+
+def is_io_error(result):
+    return isinstance(result, Failed) and result.error in ("EIO", "EROFS", "EFAULT")
 
 
 def libc(name, *arguments):

@@ -16,7 +16,7 @@ import history
 from generator import Generator
 from history import History, State, reachable
 from node import Node, Violation
-from operations import Failed
+from operations import PER_PAGE, is_io_error
 
 
 def generate(random):
@@ -47,16 +47,12 @@ def check(disks, kind, sequence):
                 result = node.apply(("power_failure", None))
             state = State.decode(result)
             seen |= promises.check_crash(state)
-            promises = Promises(state)
+            promises = promises.after_crash(state)
     return seen
 
 
 def expected(_kind):
     return {"an I/O error", "lost data"}
-
-
-def is_io_error(result):
-    return isinstance(result, Failed) and result.error in ("EIO", "EROFS", "EFAULT")
 
 
 class Promises:
@@ -97,6 +93,15 @@ class Promises:
             seen |= self.files[file].check_crash(file, contents)
         return seen
 
+    def after_crash(self, state):
+        """A file's last block can have old data beyond its end, which shows when the file grows."""
+        promises = Promises(state)
+        for file, contents in state.contents.items():
+            for sector in range(contents.size, contents.size + -contents.size % PER_PAGE):
+                promises.files[file].memory[sector] |= self.files[file].disk[sector]
+                promises.files[file].disk[sector] |= self.files[file].disk[sector]
+        return promises
+
     def _apply(self, event):
         match event:
             case history.Opened(description):
@@ -113,8 +118,8 @@ class Promises:
             case history.Resized(file, size):
                 self.files[file].resize(size)
             case history.Synced(description, sectors, True):
-                self.files[description.file].save(self.files[description.file].doubts[description],
-                                                  sectors)
+                file = self.files[description.file]
+                file.save(file.doubts[description], sectors)
                 self._save_names([entry for entry in self.entries if entry[0] == description.file])
             case history.Synced(description, _, False):
                 self.files[description.file].doubt(description)
