@@ -78,7 +78,7 @@ def judge(events, state, is_ordered, is_torn):
     if not commits:
         details = f"{state.entries} is none of {len(trees)} states, of which one is {trees[0][0]}"
         raise Violation("names that the manual does not list", details)
-    objections = {}
+    objections = set()
     for commit in commits:
         files = [
             (FileModel(file, events, commit, is_ordered, is_torn), contents)
@@ -88,20 +88,21 @@ def judge(events, state, is_ordered, is_torn):
         if not any(found.values()):
             outcomes = name_outcomes(events, state, strict[0], is_torn)
             return outcomes.union(*(model.outcomes(contents) for model, contents in files))
-        objections |= {f"the file with mode {file} has {why}": 0 for file, why in found.items() if why}
-    raise Violation("contents that the manual does not list", "; or ".join(objections))
+        objections |= {f"the file with mode {file} has {why}" for file, why in found.items() if why}
+    raise Violation("contents that the manual does not list", "; or ".join(sorted(objections)))
 
 
 def name_outcomes(events, state, synced, is_torn):
     changes = name_model.changes(events)
     ends = range(len(changes) + 1)
     in_order = [name_model.tree(events, synced.union(changes[:end])) for end in ends]
-    by_journal = name_model.changes(events, max(name_model.syncs(events), default=0))
+    last_sync = max(name_model.syncs(events), default=0)
+    committed = name_model.tree(events, name_model.changes(events, last_sync))
     has_more = state.entries != in_order[0]
     holds = {
         "a lost name": state.entries != in_order[-1],
         "a name without a sync of its directory": has_more and not is_torn,
-        "a torn name": has_more and state.entries != name_model.tree(events, by_journal) and is_torn,
+        "a torn name": has_more and is_torn and state.entries != committed,
         "reordered names": state.entries not in in_order,
     }
     return {outcome for outcome, is_true in holds.items() if is_true}

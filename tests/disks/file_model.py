@@ -156,7 +156,8 @@ class FileModel:
         self.was_emptied |= size == 0 and how == "truncate"
         if is_committed:
             self.least_size = min(self.least_size, size)
-            self.greatest_size = size if self.is_ordered and is_cut else max(self.greatest_size, size)
+            is_certain = self.is_ordered and is_cut
+            self.greatest_size = size if is_certain else max(self.greatest_size, size)
 
     def _sync(self, sectors):
         for sector in list(self.dirty):

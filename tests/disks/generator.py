@@ -17,13 +17,13 @@ DIRECTORY_NAMES = ["d1", "d2", "d3"]
 
 # The weight of each operation.
 DATA = {
-    **{"open": 4, "close": 1, "write": 8, "read": 3, "truncate": 2, "fallocate": 1},
-    **{"fsync": 2, "fdatasync": 2, "syncfs": 0.3, "sync_file_range": 0.5, "dontneed": 1},
-    **{"store": 5, "load": 3, "msync": 2, "munmap": 1, "kill": 0.5},
+    "open": 4, "close": 1, "write": 8, "read": 3, "truncate": 2, "fallocate": 1,
+    "fsync": 2, "fdatasync": 2, "syncfs": 0.3, "sync_file_range": 0.5, "dontneed": 1,
+    "store": 5, "load": 3, "msync": 2, "munmap": 1, "kill": 0.5,
 }
 NAMES = {
-    **{"create": 3, "mkdir": 3, "rmdir": 3, "rename": 5, "unlink": 1, "link": 1, "linkat": 0.5},
-    **{"sync": 3},
+    "create": 3, "mkdir": 3, "rmdir": 3, "rename": 5, "unlink": 1, "link": 1, "linkat": 0.5,
+    "sync": 3,
 }
 ATTRIBUTES = {"symlink": 2, "chmod": 1, "chgrp": 1, "utimes": 2, "stat": 4, "fstat": 3, "scan": 0.5}
 ALWAYS = ["write", "open", "create", "mkdir", "rmdir", "rename", "sync"]

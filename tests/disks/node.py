@@ -88,9 +88,9 @@ class Process:
         if self.pid == 0:
             try:
                 serve(disk, theirs)
-            except Exception:
-                traceback.print_exc()
             finally:
+                # Only an exception ends `serve`. The child must not run the parent's cleanup.
+                traceback.print_exc()
                 os._exit(1)
         theirs.close()
 
