@@ -7,6 +7,9 @@ from node import Node, Violation
 def generate(random):
     extra = {name: weight for name, weight in ATTRIBUTES.items() if random.random() < 0.6}
     generator = Generator(random, extra, is_wild=True)
+    # With FUSE, a store changes the mtime only when its page is written, as the manual says.
+    if generator.weights.keys() >= {"store", "utimes"}:
+        del generator.weights[random.choice(["store", "utimes"])]
     generator.populate()
     generator.extend(random.randint(30, 150))
     generator.scan()

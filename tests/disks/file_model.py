@@ -105,8 +105,8 @@ class FileModel:
                 self._report_old_error()
             case Synced(description, sectors, is_ok) if description.file == self.file:
                 self._sync(sectors) if is_ok else self._fail_sync()
-            case SyncedAll(True):
-                self._sync(None)
+            case SyncedAll(is_ok):
+                self._sync(None) if is_ok else self._report_old_error()
             case Evicted(self.file, is_certain=True) if not self.dirty:
                 self.evicted = set(self.dropped)
             case Read(self.file, sectors, contents, is_direct):

@@ -12,6 +12,7 @@ from pathlib import Path
 
 from operations import libc
 
+MNT_DETACH = 2
 EXT4_IOC_SHUTDOWN, NO_LOG_FLUSH = 0x8004587D, 2
 FS_IOC_GETFLAGS, FS_IOC_SETFLAGS, IMMUTABLE = 0x80086601, 0x40086602, 0x10
 
@@ -32,7 +33,8 @@ class KernelDisk:
 
     def close(self):
         self._unmount()
-        libc("umount", bytes(self.outer))
+        # The loop device releases the image in the background.
+        libc("umount2", bytes(self.outer), MNT_DETACH)
 
     def format(self, _kind):
         self._unmount()

@@ -53,8 +53,8 @@ def main():
     with tempfile.TemporaryDirectory(dir="/dev/shm") as scratch:
         os.environ["RAFTQ_RUN_DIR"] = tempfile.mkdtemp(dir=scratch)
         with (
-            closing(RaftqDisk(options.raftq, Path(scratch, "raftq"))) as raftq,
             closing(KernelDisk(Path(scratch, "kernel"))) as kernel,
+            closing(RaftqDisk(options.raftq, Path(scratch, "raftq"))) as raftq,
         ):
             tallies = run(SimpleNamespace(raftq=raftq, kernel=kernel), options)
     passed = [report(part, kind, tally) for (part, kind), tally in tallies.items()]

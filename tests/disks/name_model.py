@@ -24,16 +24,17 @@ def syncs(events):
 
 def strict_selections(events, is_torn):
     """`own`: the sets of changes that may survive, the smallest first."""
-    saved = set()
+    saved, optional = set(), set(changes(events) if is_torn else [])
     for sync in syncs(events):
         for position in changes(events, sync):
             if saves(events[sync], events[position]):
                 saved |= with_prerequisites(events, position)
+            elif may_save(events[sync], events[position]):
+                optional |= with_prerequisites(events, position)
     selections = [saved]
-    for position in changes(events) if is_torn else []:
-        if position not in saved:
-            needed = with_prerequisites(events, position) - {position}
-            selections += [chosen | {position} for chosen in selections if needed <= chosen]
+    for position in sorted(optional - saved):
+        needed = with_prerequisites(events, position) - {position}
+        selections += [chosen | {position} for chosen in selections if needed <= chosen]
     return selections
 
 
@@ -53,6 +54,13 @@ def saves(sync, change):
     if not sync.is_ok:
         return not sync.is_old_error and bool(sync.entries & change.after.keys())
     return any(directory == sync.description.file for directory, _ in change.after)
+
+
+def may_save(sync, change):
+    """The manual does not say what a sync saves that fails only to report an earlier error."""
+    if isinstance(sync, SyncedAll):
+        return True
+    return sync.is_old_error and bool(sync.entries & change.after.keys())
 
 
 def with_prerequisites(events, position):
