@@ -29,7 +29,7 @@ def check(disks, kind, sequence):
 
 
 def expected(_kind):
-    return set()
+    return {}
 
 
 def without(scan, other):

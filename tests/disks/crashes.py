@@ -41,15 +41,27 @@ def check(disks, kind, sequence):
 
 
 def expected(kind):
+    """The kinds of states that have to occur, each with the number of sequences that is enough."""
     common = {
-        *("lost data", "lost data outside a synced range", "a lost name", "a torn name"),
-        *("lost data after a failed and a good sync", "no torn sector", "all torn sectors"),
-        *("the first torn sectors", "a selection of torn sectors", "a sector of an earlier write"),
-        "zeros at the end",
+        "lost data": 40,
+        "a lost name": 40,
+        "a torn name": 200,
+        "no torn sector": 500,
+        "all torn sectors": 500,
+        "the first torn sectors": 300,
+        "a selection of torn sectors": 300,
+        "a sector of an earlier write": 1500,
+        "zeros at the end": 1000,
+        "lost data outside a synced range": 2000,
+        "lost data after a failed and a good sync": 2000,
     }
     if kind == "own":
-        return common | {"an empty replacement", "new data over truncated data", "reordered names"}
-    return common | {"a written replacement", "a name without a sync of its directory"}
+        return common | {
+            "reordered names": 300,
+            "an empty replacement": 1000,
+            "new data over truncated data": 2000,
+        }
+    return common | {"a name without a sync of its directory": 150, "a written replacement": 1000}
 
 
 def play(node, canaries, sequence):
@@ -71,7 +83,9 @@ def judge(events, state, is_ordered, is_torn):
         commits = name_model.journal_commits(events, is_torn)
         candidates = [(name_model.changes(events, commit), commit) for commit in commits]
     else:
-        commit = len(events) + 1 if is_torn else max(name_model.syncs(events), default=0)
+        # A power failure that has to undo a change of a name commits the journal.
+        commits_all = is_torn or strict[0] != set(name_model.changes(events))
+        commit = len(events) + 1 if commits_all else max(name_model.syncs(events), default=0)
         candidates = [(selection, commit) for selection in strict]
     trees = [(name_model.tree(events, selection), commit) for selection, commit in candidates]
     commits = sorted({commit for tree, commit in trees if tree == state.entries})

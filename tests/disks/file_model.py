@@ -36,6 +36,8 @@ class FileModel:
         self.size = self.least_size = self.greatest_size = 0
         # The versions of each page that has no block yet, and the pages that may have one.
         self.new_pages, self.old_pages = defaultdict(list), set()
+        # ext4 writes a page that was partly zeroed with the commit, as ordered data.
+        self.ordered_pages = set()
         self.is_preallocated = self.was_synced = self.was_emptied = False
         self.is_written_early = self.has_lost_truncation = False
         # Only for `outcomes`.
@@ -52,7 +54,8 @@ class FileModel:
             return f"{contents.size} sectors, not {self.least_size} to {self.greatest_size}"
         for sector in sorted(contents.sectors.keys() | self.saved.keys()):
             allowed = set(self.saved[sector])
-            allowed |= self.versions[sector] if self.is_torn or self.is_written_early else set()
+            if self.is_torn or self.is_written_early or page_of(sector) in self.ordered_pages:
+                allowed |= self.versions[sector]
             if (byte := contents.sectors.get(sector, 0)) not in allowed:
                 return f"{byte} in sector {sector}, not one of {allowed}"
         if self.is_ordered and not (self.is_preallocated or self.is_written_early):
@@ -104,7 +107,7 @@ class FileModel:
             case Synced(description, is_old_error=True) if description.file == self.file:
                 self._report_old_error()
             case Synced(description, sectors, is_ok) if description.file == self.file:
-                self._sync(sectors) if is_ok else self._fail_sync()
+                self._sync(sectors, event.is_msync) if is_ok else self._fail_sync()
             case SyncedAll(is_ok):
                 self._sync(None) if is_ok else self._report_old_error()
             case Evicted(self.file, is_certain=True) if not self.dirty:
@@ -143,6 +146,9 @@ class FileModel:
         if is_truncation:
             self.truncated_bytes |= {self.memory[sector] for sector in used} - {0}
         self._change(used, 0)
+        edges = [sectors.start] if is_truncation else [sectors.start, sectors.stop]
+        if is_committed and sectors:
+            self.ordered_pages |= {page_of(edge) for edge in edges if edge % PER_PAGE}
         for sector in used if is_committed else []:
             if self.is_ordered and is_truncation and page_of(sector).start in sectors:
                 self.saved[sector], self.versions[sector] = set(), set()
@@ -159,12 +165,13 @@ class FileModel:
             is_certain = self.is_ordered and is_cut
             self.greatest_size = size if is_certain else max(self.greatest_size, size)
 
-    def _sync(self, sectors):
+    def _sync(self, sectors, is_msync=False):
+        may_save_all = is_msync and len({sector // ROUNDING for sector in self.dirty}) == 1
         for sector in list(self.dirty):
             if sectors is None or sector in sectors:
                 self.saved[sector] = self.dirty.pop(sector)
                 self.versions.pop(sector, None)
-            elif sectors.start // ROUNDING <= sector // ROUNDING <= sectors[-1] // ROUNDING:
+            elif may_save_all or sector // ROUNDING in {at // ROUNDING for at in sectors}:
                 self.saved[sector] |= self.dirty[sector]
             else:
                 self.notes.add("range")
@@ -174,11 +181,12 @@ class FileModel:
             self.notes.add("retry")
         elif sectors is None:
             self.least_size = self.greatest_size = self.size
-            self.notes, self.truncated_bytes, self.is_written_early = set(), set(), False
+            self.notes, self.truncated_bytes, self.ordered_pages = set(), set(), set()
+            self.is_written_early = False
 
     def _fail_sync(self):
-        if self.is_written_early:
-            for sector, versions in self.versions.items():
+        for sector, versions in self.versions.items():
+            if self.is_written_early or page_of(sector) in self.ordered_pages:
                 self.saved[sector] |= versions
         for sector in self.dirty:
             self.saved[sector] |= {0} & self.versions[sector]
@@ -194,7 +202,7 @@ class FileModel:
         self.greatest_size = max(self.greatest_size, self.size)
 
     def _allocate(self):
-        self.was_synced = True
+        self.was_synced |= bool(self.memory)
         self.old_pages |= self.new_pages.keys()
         self.new_pages.clear()
 

@@ -23,7 +23,7 @@ DATA = {
 }
 NAMES = {
     "create": 3, "mkdir": 3, "rmdir": 3, "rename": 5, "unlink": 1, "link": 1, "linkat": 0.5,
-    "sync": 3,
+    "replace": 3, "sync": 3,
 }
 ATTRIBUTES = {"symlink": 2, "chmod": 1, "chgrp": 1, "utimes": 2, "stat": 4, "fstat": 3, "scan": 0.5}
 ALWAYS = ["write", "open", "create", "mkdir", "rmdir", "rename", "sync"]
@@ -119,6 +119,7 @@ class Generator:
         self.emit("open", number, path, "WRONLY|CREAT|TRUNC", self.mode())
         self.emit("write", number, 0, file.size, self.byte())
         self.emit("close", number)
+        return path
 
     def on_descriptor(self, name, number):
         file, arguments = self.descriptors[number], []
@@ -194,6 +195,13 @@ class Generator:
         if not is_nested and not is_refused:
             moved, replaced = self.take(old, new), self.take(new, old)
             self.paths |= moved | (replaced if how == "exchange" else {})
+
+    def replace(self):
+        """Writes a new file, and renames it over an old one."""
+        old, new = self.existing(self.files()), self.create()
+        if old and self.paths.get(old) and self.paths[new]:
+            self.paths[old] = self.paths.pop(new)
+            self.emit("rename", new, old, "replace")
 
     def sync(self):
         file = self.existing(self.files()) if self.chance(0.25) else None

@@ -78,8 +78,7 @@ class Synced:
     description: Description
     sectors: range | None
     is_ok: bool
-    # The entries of the file's names, and of the directories that lead to them.
-    entries: set
+    is_msync: bool = False
     # It has failed only to report the error of an earlier sync.
     is_old_error: bool = False
 
@@ -214,7 +213,7 @@ class History:
         if is_ok:
             yield from self._grow(description.file, sectors.stop, "write")
         if not is_ok or {"DSYNC", "SYNC"} & set(description.flags):
-            yield self._synced(description, sectors, is_ok)
+            yield Synced(description, sectors, is_ok)
 
     def failed_write(self, failed, number, offset, length, byte):
         description = self.descriptors[number]
@@ -241,7 +240,7 @@ class History:
         yield Zeroed(self.descriptors[number].file, sector_range(offset, offset + length), False)
 
     def fsync(self, result, number):
-        yield self._synced(self.descriptors[number], None, result is None)
+        yield Synced(self.descriptors[number], None, result is None)
 
     def syncfs(self, result, _number):
         yield SyncedAll(result is None)
@@ -255,7 +254,7 @@ class History:
             yield SyncedAll(result is None)
         elif (file := self._file(path)) is not None:
             description = Description(file, [])
-            yield from (Opened(description), self._synced(description, None, result is None))
+            yield from (Opened(description), Synced(description, None, result is None))
             yield Closed(file)
 
     def dontneed(self, _, number):
@@ -274,7 +273,7 @@ class History:
 
     def msync(self, result, number, offset, length):
         sectors = sector_range(offset, offset + length)
-        yield self._synced(self.mappings[number], sectors, result is None)
+        yield Synced(self.mappings[number], sectors, result is None, is_msync=True)
 
     def munmap(self, _, number):
         yield Closed(self.mappings.pop(number).file)
@@ -318,9 +317,6 @@ class History:
         ancestors = set().union(*map(self._entries_to, parents))
         self.entries |= after
         return NamesChanged(how, before, after, ancestors)
-
-    def _synced(self, description, sectors, is_ok):
-        return Synced(description, sectors, is_ok, self._entries_to(description.file))
 
     def _grow(self, file, size, how):
         if size > self.sizes[file]:

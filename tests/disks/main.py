@@ -29,7 +29,8 @@ from node import Unjudged, Violation
 from raftq_disk import RaftqDisk
 from reduction import reduce
 
-# The seeds take turns. `kernel` is the reference, in place of raftq's disk.
+# A part is a module with `generate`, `check` and `expected`. The seeds take turns.
+# `kernel` is the reference, in place of raftq's disk.
 TURNS = [
     (comparison, "own"),
     (promises, "own"),
@@ -42,8 +43,6 @@ TURNS = [
     (crashes, "own"),
     (crashes, "ext4_defaults"),
 ]
-# With fewer sequences of one part on one disk, a missing outcome may be chance.
-ENOUGH_FOR_ALL_OUTCOMES = 300
 
 
 def main():
@@ -138,14 +137,14 @@ def report(part, kind, tally):
     verdicts, outcomes = tally.verdicts, tally.outcomes
     counts = [f"{verdicts[verdict]} {verdict}" for verdict in ("passed", "failed", "not judged")]
     print(f"{part.__name__} on {kind}: {', '.join(counts)}")
-    for outcome in sorted(part.expected(kind)):
+    for outcome in part.expected(kind):
         print(f"  {outcomes[outcome]:5} with {outcome}")
     problems = []
     if verdicts["not judged"] * 2 > verdicts.total():
         problems.append("most sequences could not be judged")
-    if verdicts["passed"] >= ENOUGH_FOR_ALL_OUTCOMES:
-        missing = sorted(part.expected(kind) - outcomes.keys())
-        problems += [f"no sequence had {outcome}" for outcome in missing]
+    for outcome, enough in part.expected(kind).items():
+        if verdicts["passed"] >= enough and not outcomes[outcome]:
+            problems.append(f"no sequence had {outcome}")
     for problem in problems:
         print(f"FAILED {part.__name__} on {kind}: {problem}")
     return not problems and not verdicts["failed"]

@@ -52,7 +52,7 @@ def saves(sync, change):
     if isinstance(sync, SyncedAll):
         return sync.is_ok
     if not sync.is_ok:
-        return not sync.is_old_error and bool(sync.entries & change.after.keys())
+        return not sync.is_old_error and creates_or_moves(change, sync.description.file)
     return any(directory == sync.description.file for directory, _ in change.after)
 
 
@@ -60,7 +60,12 @@ def may_save(sync, change):
     """The manual does not say what a sync saves that fails only to report an earlier error."""
     if isinstance(sync, SyncedAll):
         return True
-    return sync.is_old_error and bool(sync.entries & change.after.keys())
+    return sync.is_old_error and creates_or_moves(change, sync.description.file)
+
+
+def creates_or_moves(change, file):
+    is_move = change.how == "rename" and None in change.after.values()
+    return (change.how == "create" or is_move) and file in change.after.values()
 
 
 def with_prerequisites(events, position):
@@ -83,7 +88,8 @@ def forces_commit(sync, event):
     file = sync.description.file
     match event:
         case NamesChanged(how, _, after):
-            return saves(sync, event) or (how == "create" and file in after.values())
+            is_new = how == "create" and file in after.values()
+            return sync.is_ok and (is_new or saves(sync, event))
         case Zeroed(is_truncation=True):
             return sync.is_ok and event.file == file and bool(event.sectors)
     return False

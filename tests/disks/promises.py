@@ -52,7 +52,7 @@ def check(disks, kind, sequence):
 
 
 def expected(_kind):
-    return {"an I/O error", "lost data"}
+    return {"an I/O error": 15, "lost data": 15}
 
 
 class Promises:
