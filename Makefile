@@ -18,7 +18,7 @@ SCENARIOS := sanity clients restart partition slow flaky wan pause membership sn
 	power disk clock pressure bridge watch workloads ids queue
 
 # The targets that need each group of tools/setup.sh.
-GROUPS := cargo host etcd test user long dev labs bare bench dist fuzz mutants etcd-mutants stock go java
+GROUPS := cargo host etcd test user long dev labs bare bench dist fuzz mutants etcd-mutants stock stores go java
 need.cargo := build build-raftq build-bench install clean-host test-docs test-simulation lint-rust \
 	lint-text test-histories bench-check bench-decode bench-table
 need.host := setup-host demo bench-long
@@ -38,6 +38,7 @@ need.fuzz := fuzz
 need.mutants := bench-mutants
 need.etcd-mutants := bench-etcd-mutants
 need.stock := test-stock
+need.stores := test-stores
 ALL_FINDS := finds test-busy bench-hunt bench-real
 need.go := $(ALL_FINDS) test-healthy bench-systems finds-newest find-etcd-first-start find-etcd-streams find-hashicorp-vote
 need.java := $(ALL_FINDS) test-healthy bench-systems $(need.labs) $(addprefix find-,$(filter kafka-% ratis-% sofajraft-%,$(FINDS)))
@@ -104,6 +105,7 @@ help-all: help
 	@echo 'make test-busy        200 longer ones (RUNS=n), half of them on busy CPUs: none violated'
 	@echo 'make test-bare        make demo and make test in a minimal Debian with only Rust and make'
 	@echo 'make test-stock       the package on Debian 13 with systemd, in QEMU (CASES=names RAFTQ=binary or .deb)'
+	@echo 'make test-stores      SQLite, LMDB, RocksDB and bbolt under 200 disk faults each (FAULTS=n SEED=n STORES=names)'
 	@echo 'make test-all         most adapters in every scenario; writes docs/matrix.md (two hours; JOBS=n)'
 	@echo 'make fuzz             every parser, ten minutes each (SECONDS=n; TARGETS="rules history")'
 	@echo 'make test-quick       make test without the examples in doc comments'
@@ -268,6 +270,12 @@ test-bare:
 test-stock: $(if $(RAFTQ),,dist)
 	@tools/run.sh user tests/stock/run.sh $(TARGET)/stock \
 		$(or $(RAFTQ),$(TARGET)/dist/raftq_*_amd64.deb) $(CASES)
+
+test-stores: build-raftq
+	@tools/run.sh user tests/stores/bbolt/build.sh $(TARGET)/stores/bbolt
+	@tools/run.sh root tools/sandbox.sh python3 -B tests/stores/run.py $(TARGET)/release/raftq \
+		$(TARGET)/stores/bbolt $(TARGET)/stores/$$(date +%Y%m%dT%H%M%S) \
+		$(FAULTS:%=--faults %) $(SEED:%=--seed %) $(if $(STORES),--stores $(STORES))
 
 test-healthy: build
 	@tools/run.sh user $(TARGET)/release/raftq get $(DOWNLOADED) $(ALL_BUILT)

@@ -15,7 +15,8 @@
 #   labs       dev, Docker and Kubernetes
 #   get-NAME   only lists a system that `raftq get` is going to download after the build
 #   sid        only lists what `make finds-newest` is going to unpack from Debian's sid
-#   bare, bench, dist, find-NAME, fuzz, mutants, etcd-mutants, stock: for the targets with these words
+#   bare, bench, dist, find-NAME, fuzz, mutants, etcd-mutants, stock, stores:
+#              for the targets with these words
 set -eu
 cd "$(dirname "$0")/.."
 . tools/lib.sh
@@ -26,6 +27,7 @@ wants() { case " $groups " in *" $1 "*) ;; *) false ;; esac; }
 
 wants labs && groups="$groups dev"
 wants dev && groups="$groups long go java"
+wants stores && groups="$groups go"
 wants long && groups="$groups test user"
 [ "${groups#--list }" = cargo ] || groups="$groups host"
 
@@ -49,6 +51,8 @@ wanted() {
             programs="$programs haproxy:haproxy"
             ;;
         bare | stock) programs="$programs mmdebstrap:mmdebstrap e2fsprogs:mkfs.ext4" ;;
+        # rocksdb-tools brings the library, whose package has a version in its name.
+        stores) programs="$programs e2fsprogs:mkfs.ext4 python3:python3 rocksdb-tools:sst_dump" ;;
         bench) programs="$programs pkg-config:pkg-config" ;;
         dist)
             programs="$programs rpm:rpmbuild mmdebstrap:mmdebstrap umoci:umoci jq:jq xz-utils:xz"
@@ -69,6 +73,7 @@ missing() {
     done
     # A compiler cannot link without these; the metapackage only recommends them.
     [ -e /usr/include/stdio.h ] || echo libc6-dev
+    ! wants stores || ldconfig -p | grep -q 'liblmdb\.so' || echo liblmdb0
     ! wants bench || pkg-config --exists libnetfilter_queue 2>/dev/null || echo libnetfilter-queue-dev
 }
 
