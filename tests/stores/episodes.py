@@ -25,6 +25,9 @@ KINDS = (
     "hold, kill",
     "hold, power",
 )
+ERRORS = ("write error", "sync error", "one error")
+# Errors get half of the turns, since a disk can be wrong about them in the most ways.
+TURNS = (*KINDS, *ERRORS, *ERRORS, "write error", "torn", "full", "hold, power")
 
 
 @dataclass(frozen=True)
@@ -47,16 +50,22 @@ class Episode:
 def generate(seed, kind, mode, operations):
     """`operations` are the store's file operations, as a trace lists them."""
     random = Random(seed)
-    steps = [("write", random.randint(3, 50)), *activity(random, random.randint(0, 1))]
+    steps = [("write", random.randint(3, 40))]
+    steps += random.choice([[], [("read",)], [("read",)], [("restart",)]])
+    steps.append(("write", random.randint(1, 10)))
     # The fault begins within a write, or between two.
-    if kind in ("power", "torn") or random.random() < 0.6:
+    if kind in ("power", "torn") or random.random() < 0.5:
         steps.append(("begin_write",))
     if kind in ("power", "torn"):
         steps.append(TORN if kind == "torn" else POWER)
     else:
         steps.append(("inject", fault(random, kind, operations)))
-        steps += activity(random, random.randint(1, 3))
-        if kind in ("one error", "full", "hold, kill", "hold, power"):
+        if random.random() < 0.4:
+            # Another process may meet the fault before the writer does.
+            steps += [("read",), *activity(random, random.randint(0, 1))]
+        else:
+            steps += activity(random, random.randint(1, 3))
+        if kind in ("one error", "full", "hold, kill", "hold, power") and random.random() < 0.7:
             # Some operations occur only in a checkpoint, a compaction or a recovery.
             steps += [("write", 30), ("restart",), ("write", 3)]
         steps += ending(random, kind)

@@ -2,10 +2,10 @@
 
     store -> ext4 -> loop device -> image -> outer ext4 -> loop device -> a file in memory
 
-| fault         | how                                                                     |
-| errors        | the image is immutable, so the loop device fails all writes             |
-| power failure | EXT4_IOC_SHUTDOWN without a flush; if torn, some pages are written first |
-| full          | a file takes all free space                                             |
+- Errors: the image is immutable, so the loop device fails all writes. For `one error`, that lasts
+  until the store reports one.
+- Power failure: EXT4_IOC_SHUTDOWN without a flush. If it is torn, some pages are written first.
+- Full: a file takes all free space.
 
 The outer ext4 is there because tmpfs lets an open file be written even if it is immutable. Hangs,
 holds and delays are left out: without them, the crash still comes at a random moment.
@@ -18,7 +18,10 @@ import fcntl
 import os
 import struct
 import subprocess
+from pathlib import Path
 from random import Random
+
+from episodes import ERRORS
 
 # From linux/fs.h and linux/ext4.h.
 GET_FLAGS, SET_FLAGS, IMMUTABLE = 0x80086601, 0x40086602, 0x10
@@ -27,7 +30,6 @@ WRITE_AND_WAIT = 7
 
 PAGE = 4096
 SIZE = 512 << 20
-ERRORS = ("write error", "sync error", "one error")
 
 
 class RealDisk:
@@ -75,12 +77,8 @@ class RealDisk:
         self._free()
         with opened(self.directory) as root:
             # The ioctl would stop any other ext4 just as well.
-            device = os.fstat(root).st_dev
-            with open(
-                f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/loop/backing_file"
-            ) as f:
-                if f.read().strip() != str(self.image):
-                    raise RuntimeError(f"{self.directory} is not on {self.image}")
+            if image_of(root) != self.image:
+                raise RuntimeError(f"{self.directory} is not on {self.image}")
             fcntl.ioctl(root, SHUTDOWN, struct.pack("I", NO_LOG_FLUSH))
         self._set_failing(False)
         run("umount", self.directory)
@@ -150,6 +148,13 @@ class RealDisk:
                 for offset in range(0, os.fstat(file).st_size, PAGE):
                     if random.random() < 0.5:
                         write_range(file, offset, PAGE, WRITE_AND_WAIT)
+
+
+def image_of(descriptor):
+    """The file behind the loop device that has this open file."""
+    device = os.fstat(descriptor).st_dev
+    loop = Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/loop")
+    return Path((loop / "backing_file").read_text().strip())
 
 
 def make_ext4(image, size):

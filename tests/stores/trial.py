@@ -54,7 +54,7 @@ class Trial:
     def inject(self, seed, count):
         """Kinds and modes take turns. A fault without an effect is tried in the next mode."""
         operations = {mode: self._survey(mode) for mode in self.store.modes}
-        modes, kinds = self.store.modes, episodes.KINDS
+        modes, kinds = self.store.modes, episodes.TURNS
         for number in range(count):
             kind = kinds[number % len(kinds)]
             for attempt in range(TRIES):
