@@ -28,7 +28,7 @@ need.user := setup finds finds-newest $(FINDS:%=find-%) $(SCENARIOS:%=test-%) te
 	test-healthy test-busy test-all bench bench-clients bench-fleet bench-disk bench-hunt bench-bugs \
 	bench-mutants bench-etcd-mutants bench-real bench-systems bench-shrink bench-fixes \
 	bench-several bench-busy
-need.long := test-timing test-mistakes test-endings test-deaths test-steady test-evidence
+need.long := test-disks test-timing test-mistakes test-endings test-deaths test-steady test-evidence
 need.dev := setup-dev check lint lint-scripts lint-web test-fleet page pictures
 need.labs := setup-labs setup-systems test-labs test-systems
 need.bare := test-bare
@@ -105,6 +105,7 @@ help-all: help
 	@echo 'make test-busy        200 longer ones (RUNS=n), half of them on busy CPUs: none violated'
 	@echo 'make test-bare        make demo and make test in a minimal Debian with only Rust and make'
 	@echo 'make test-stock       the package on Debian 13 with systemd, in QEMU (CASES=names RAFTQ=binary or .deb)'
+	@echo 'make test-disks       random file operations on the disk of a node and on ext4, for 20 minutes (SECONDS=n SEED=n)'
 	@echo 'make test-stores      SQLite, LMDB, RocksDB and bbolt under 200 disk faults each (FAULTS=n SEED=n STORES=names)'
 	@echo 'make test-all         most adapters in every scenario; writes docs/matrix.md (two hours; JOBS=n)'
 	@echo 'make fuzz             every parser, ten minutes each (SECONDS=n; TARGETS="rules history")'
@@ -270,6 +271,10 @@ test-bare:
 test-stock: $(if $(RAFTQ),,dist)
 	@tools/run.sh user tests/stock/run.sh $(TARGET)/stock \
 		$(or $(RAFTQ),$(TARGET)/dist/raftq_*_amd64.deb) $(CASES)
+
+test-disks: build-raftq
+	@tools/run.sh root tools/sandbox.sh python3 -B tests/disks/main.py $(TARGET)/release/raftq \
+		--seconds $(or $(SECONDS),1200) --seed $(or $(SEED),0)
 
 test-stores: build-raftq
 	@tools/run.sh user tests/stores/bbolt/build.sh $(TARGET)/stores/bbolt

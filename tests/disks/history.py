@@ -40,7 +40,7 @@ class NamesChanged:
     how: str
     before: dict
     after: dict
-    # The entries of the directories that lead to the new names.
+    # The entries of the directories that lead to the new names, unless a file stays in its own.
     ancestors: set
 
 
@@ -314,7 +314,8 @@ class History:
         after = {self._entry(path): file for path, file in paths.items()}
         before = {entry: self.entries.get(entry) for entry in after}
         parents = [directory for (directory, _), file in after.items() if file]
-        ancestors = set().union(*map(self._entries_to, parents))
+        stays = len(parents) == 1 and all(directory in parents for directory, _ in after)
+        ancestors = set() if stays else set().union(*map(self._entries_to, parents))
         self.entries |= after
         return NamesChanged(how, before, after, ancestors)
 

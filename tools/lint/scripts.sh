@@ -28,9 +28,9 @@ for tests in examples/pytest "$more"; do
         python3 -m mypy --strict --cache-dir "$cache" clients/python/raftq "$tests"/*.py
 done
 
-if gofmt -d clients/go examples/go-test "$more" tests/systems/strangers | grep .; then exit 1; fi
+if gofmt -d clients/go examples/go-test "$more" tests/systems/strangers tests/stores/bbolt | grep .; then exit 1; fi
 go vet tests/systems/strangers/*.go
-for module in clients/go examples/go-test; do
+for module in clients/go examples/go-test tests/stores/bbolt; do
     (cd "$module" && go vet ./...)
 done
 

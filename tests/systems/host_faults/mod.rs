@@ -1,5 +1,6 @@
 //! Faults of hosts in experiments, and on a cluster that raftq did not start.
 
+mod generated_disks;
 mod jvm;
 
 use nix::sys::signal::{Signal, kill};

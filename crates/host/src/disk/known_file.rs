@@ -64,7 +64,7 @@ impl KnownFile {
         self.cached.values_mut().for_each(|it| *it = false);
     }
 
-    /// Whether FUSE lacks a page that ext4 would have cached. The caller has to give it to FUSE.
+    /// Whether ext4 would have a page cached that FUSE has not. The caller has to store it there.
     pub(super) fn take_missing(&mut self, at: u64) -> bool {
         self.cached.get_mut(&at).is_some_and(|it| !std::mem::replace(it, true))
     }
