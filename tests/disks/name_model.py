@@ -42,8 +42,10 @@ def journal_commits(events, is_torn):
     """`ext4_defaults`: the positions at which the last commit may be. Any sync may commit."""
     certain = 0
     for sync in syncs(events):
-        if any(forces_commit(events[sync], event) for event in events[certain:sync]):
-            certain = sync + 1
+        needed = [at for at in range(certain, sync) if forces_commit(events[sync], events[at])]
+        if needed:
+            # An earlier sync may have committed that already.
+            certain = min(other for other in syncs(events) if other > needed[-1]) + 1
     possible = [sync + 1 for sync in syncs(events) if sync >= certain]
     return [certain, *possible, *([len(events) + 1] if is_torn else [])]
 
@@ -65,7 +67,7 @@ def may_save(sync, change):
 
 def creates_or_moves(change, file):
     is_move = change.how == "rename" and None in change.after.values()
-    return (change.how == "create" or is_move) and file in change.after.values()
+    return (change.how in ("create", "link") or is_move) and file in change.after.values()
 
 
 def with_prerequisites(events, position):

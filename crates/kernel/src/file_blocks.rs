@@ -1,6 +1,6 @@
 //! The blocks of a file on its device: where they are, and writing only some of them.
 
-#![expect(unsafe_code, reason = "an ioctl, and a mapping that is never touched")]
+#![expect(unsafe_code, reason = "system calls, and a mapping that is never touched")]
 
 use nix::errno::Errno;
 use nix::sys::mman::{MapFlags, MsFlags, ProtFlags, mmap, msync, munmap};
@@ -57,4 +57,12 @@ pub fn sync_range(file: &File, range: &Range<u64>) -> io::Result<()> {
         let synced = msync(address, len.get(), MsFlags::MS_SYNC);
         Ok(munmap(address, len.get()).and(synced)?)
     }
+}
+
+/// Waits for the writes of a file that the kernel has begun. It begins no further one.
+pub fn await_writes(file: &File) -> io::Result<()> {
+    let flags = libc::SYNC_FILE_RANGE_WAIT_BEFORE;
+    // SAFETY: the call takes no memory.
+    Errno::result(unsafe { libc::sync_file_range(file.as_raw_fd(), 0, 0, flags) })?;
+    Ok(())
 }

@@ -115,12 +115,7 @@ fn only_a_default_ext4_writes_a_file_that_replaces_another() {
         // The end of the node is no `close` for this.
         host.node.ask("os.write(g := os.open('c', 2 | os.O_TRUNC), b'1'), os.fsync(g)");
         host.node.ask("os.pwrite(g, b'2', 0)");
-        // The kernel writes them in the background.
-        let device = "$(findmnt -no SOURCE -t ext4 --mountpoint $PWD)";
-        let idle = format!(
-            "until grep -Eq '^ *0 +0$' /sys/block/$(basename {device})/inflight; do :; done"
-        );
-        shell(&mut host, &format!("{idle}; for n in 1 2 3; do echo >$n; sync $n; done"));
+        shell(&mut host, "echo >other; sync other");
         host.restart(Some("power_failure"));
         assert_eq!(shell(&mut host, "cat a b c"), kept);
     }

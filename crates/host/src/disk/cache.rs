@@ -146,13 +146,19 @@ impl Cache {
         let identity = identity(file)?;
         let mut unsynced = lock(&self.unsynced);
         let is_partial = unsynced.is_dirty_outside(identity, range);
-        unsynced.save(identity, range);
+        let last = unsynced.save(identity, range);
         drop(unsynced);
         lock(&self.writes).settle(identity, if is_partial { range } else { &WHOLE_FILE });
         if file.metadata()?.is_dir()
             && let Some(mut names) = self.names()
         {
             names.sync(identity.0);
+        }
+        if let Some(last) = last.filter(|_| is_partial) {
+            // Without a new block, ext4 would not store the size that this page needs. If there is
+            // no space for one, the sync says so.
+            let end = file.metadata()?.len().min(last + PAGE as u64);
+            let _ = fallocate(file, FallocateFlags::empty(), last, end.saturating_sub(last));
         }
         match (is_partial, only_data) {
             (true, _) => file_blocks::sync_range(file, range),

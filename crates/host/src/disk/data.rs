@@ -4,6 +4,7 @@
 use super::faults::{Access, Fate};
 use super::files::identity;
 use super::known_file::KnownFile;
+use super::names::Entry;
 use super::passthrough::{Backend, aside};
 use super::{PAGE, WHOLE_FILE, caller, path_of};
 use crate::lock;
@@ -12,10 +13,11 @@ use nix::errno::Errno;
 use nix::libc::{O_DIRECT, O_DSYNC};
 use raftq_common::host_fault::Operation;
 use raftq_common::process::Stat;
-use std::fs::File;
+use raftq_kernel::file_blocks::await_writes;
+use std::fs::{self, File};
 use std::io;
 use std::ops::Range;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -47,16 +49,15 @@ impl Backend {
         let (is_direct, inode) = (call.flags & O_DIRECT != 0, call.inode);
         let len = self.inodes.file(inode).and_then(|it| it.metadata()).map_or(0, |it| it.len());
         let range = at..len.clamp(at, at + size as u64);
-        let fate = if !is_direct && self.inodes.known(inode, |it| it.read(&range)) {
+        let missed = (!is_direct).then(|| self.inodes.known(inode, |it| it.read(&range)));
+        let fate = if missed.as_ref().is_some_and(Vec::is_empty) {
             Fate::default()
         } else {
             self.decide(Access::of(Operation::Read, size), inode)
         };
         let read = move |below: &Self, passed: io::Result<()>| {
             let (file, mut bytes) = (passed.and(below.inodes.file(inode))?, vec![0; size]);
-            if !is_direct {
-                lock(&below.cache.unsynced).evict(&file, &range)?;
-            }
+            lock(&below.cache.unsynced).evict(&file, &missed.unwrap_or_default())?;
             let len = file.read_at(&mut bytes, at)?;
             bytes.truncate(len);
             if is_direct {
@@ -76,7 +77,11 @@ impl Backend {
     ) {
         let (range, below) = (at..at + bytes.len() as u64, Arc::clone(self));
         let write = move |below: &Self, passed: io::Result<()>| {
-            let len = below.cache.write(&*passed.and(below.inodes.file(call.inode))?, at, bytes)?;
+            let (part, file) =
+                (at..at + bytes.len() as u64, passed.and(below.inodes.file(call.inode)));
+            let len = file
+                .and_then(|file| below.cache.write(&file, at, bytes))
+                .inspect_err(|_| below.inodes.known(call.inode, |it| it.fail_write(&part)))?;
             below.inodes.known(call.inode, |it| {
                 it.write(&(at..at + len as u64), call.flags & O_DIRECT != 0);
                 if call.flags & O_DSYNC != 0 && call.thread != 0 {
@@ -195,20 +200,36 @@ impl Backend {
     }
 
     fn fail_sync(&self, inode: INodeNo, file: &File, range: &Range<u64>) -> io::Result<()> {
-        let lost = self.cache.fail_sync(file, range)?;
+        let mut lost = self.cache.fail_sync(file, range)?;
         if !lost.is_empty() {
             self.inodes.known(inode, |it| it.fail(self.handles.load(Ordering::SeqCst)));
             self.has_unreported_error.store(true, Ordering::SeqCst);
         }
-        // Once FUSE has all lost pages, a read of one shows that it has left the cache. But a page
-        // that is mapped may have changed again.
+        // A page that is mapped may have changed again.
         let may_store = |it: &mut KnownFile, at| it.take_missing(at) || !it.has_mapped_changes;
-        for at in lost.into_iter().filter(|at| self.inodes.known(inode, |it| may_store(it, *at))) {
-            let mut page = [0; PAGE];
-            let len = file.read_at(&mut page, at)?;
-            self.kernel.get().map_or(Ok(()), |kernel| kernel.store(inode, at, &page[..len]))?;
+        lost.retain(|at| self.inodes.known(inode, |it| may_store(it, *at)));
+        self.store(inode, file, &lost)
+    }
+
+    /// Gives FUSE the lost pages that it has dropped by itself.
+    pub(super) fn restore_cache(&self, inode: INodeNo) -> io::Result<()> {
+        let file = self.inodes.file(inode)?;
+        let mut lost = lock(&self.cache.unsynced).lost(identity(&file)?);
+        lost.retain(|at| self.inodes.known(inode, |it| it.take_missing(*at)));
+        self.store(inode, &file, &lost)
+    }
+
+    /// Puts pages into the cache of FUSE. From then on, a read of one shows that it was evicted.
+    fn store(&self, inode: INodeNo, file: &File, pages: &[u64]) -> io::Result<()> {
+        // A request that waits may have locked a page, and not even SIGKILL ends a wait for that.
+        if self.faults.may_delay() {
+            return Ok(());
         }
-        Ok(())
+        pages.iter().try_for_each(|at| {
+            let mut page = [0; PAGE];
+            let len = file.read_at(&mut page, *at)?;
+            self.kernel.get().map_or(Ok(()), |kernel| kernel.store(inode, *at, &page[..len]))
+        })
     }
 
     /// A `close` makes a default ext4 write a file that was emptied. But the kill before a power
@@ -226,8 +247,17 @@ impl Backend {
     pub(super) fn finish_closes(&self) {
         let closed = std::mem::take(&mut *lock(&self.closed));
         for file in closed {
-            drop(File::open(path_of(&file)));
+            // An error only leaves the data in the page cache, as it would on ext4.
+            let _ = File::open(path_of(&file)).map(drop).and_then(|()| await_writes(&file));
         }
+    }
+
+    /// A default ext4 begins to write a file that replaces another one. On a busy host, a loop
+    /// device would leave far more time than a disk for a commit of the rename without the data.
+    pub(super) fn await_writes(&self, renamed: &Entry) -> io::Result<()> {
+        let about = fs::symlink_metadata(renamed.path()).ok().filter(fs::Metadata::is_file);
+        let file = about.and_then(|it| self.inodes.file(INodeNo(it.ino())).ok());
+        file.map_or(Ok(()), |file| await_writes(&file))
     }
 
     /// A `syncfs` of the node.

@@ -11,7 +11,7 @@ const OPENERS_MAX: usize = 16;
 #[derive(Default)]
 pub(super) struct KnownFile {
     /// The pages that ext4 would have cached, and whether FUSE has. It keeps no page of which it
-    /// has seen only a part, and none after a change of the size by a truncation.
+    /// has seen only a part, or whose write has failed, and none after a truncation.
     cached: BTreeMap<u64, bool>,
     /// Whether the next `open` has to empty the cache.
     pub(super) is_stale: bool,
@@ -42,10 +42,15 @@ impl KnownFile {
         !is_stale
     }
 
-    /// The kernel reads these bytes into its cache. Returns whether ext4 would have had them there.
-    pub(super) fn read(&mut self, range: &Range<u64>) -> bool {
-        let misses = pages(range).filter(|at| self.cached.insert(*at, true) != Some(false));
-        misses.count() == 0
+    /// The kernel reads these bytes into its cache. Returns the pages that ext4 would have read.
+    pub(super) fn read(&mut self, range: &Range<u64>) -> Vec<u64> {
+        pages(range).filter(|at| self.cached.insert(*at, true) != Some(false)).collect()
+    }
+
+    pub(super) fn fail_write(&mut self, range: &Range<u64>) {
+        for at in pages(range) {
+            self.cached.entry(at).and_modify(|it| *it = false);
+        }
     }
 
     pub(super) fn write(&mut self, range: &Range<u64>, is_direct: bool) {

@@ -330,7 +330,11 @@ impl Filesystem for Layer {
     ) {
         let flags = rustix::fs::RenameFlags::from_bits_retain(flags.bits());
         let from = self.below.entry(parent, name);
-        let rename = move |below: &Backend, to| below.cache.rename(from?, to, flags);
+        let may_write = self.kind == FileSystem::Ext4Defaults;
+        let rename = move |below: &Backend, to: Entry| {
+            below.cache.rename(from?, to.clone(), flags)?;
+            if may_write { below.await_writes(&to) } else { Ok(()) }
+        };
         self.below
             .with_name((Operation::Rename, new_parent, new_name), rename, |it| reply!(reply, it));
     }
@@ -338,7 +342,7 @@ impl Filesystem for Layer {
     fn open(&self, by: &Request, inode: INodeNo, _: OpenFlags, _: bool, reply: ReplyOpen) {
         self.below.finish_closes();
         let (handle, flags) = open(&self.below, inode, by.pid());
-        reply.opened(handle, flags);
+        reply!(reply, self.below.restore_cache(inode), () => reply.opened(handle, flags));
     }
 
     fn flush(&self, by: &Request, inode: INodeNo, _: FileHandle, _: LockOwner, reply: ReplyEmpty) {

@@ -6,7 +6,7 @@
 
 use super::device::Device;
 use super::files::{self, Identity, identity};
-use super::{PAGE, pages};
+use super::{PAGE, WHOLE_FILE, pages};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -32,7 +32,7 @@ struct Pages {
 }
 
 impl Pages {
-    fn lost(&self, range: &Range<u64>) -> impl Iterator<Item = (u64, &[u8])> {
+    fn lost(&self, range: &Range<u64>) -> impl Iterator<Item = (u64, &[u8])> + use<'_> {
         let first = range.start - range.start % PAGE as u64;
         let lost = self.stored.range(first..range.end).filter(|it| !self.dirty.contains(it.0));
         lost.map(|(at, page)| (*at, contents(page.as_ref())))
@@ -80,21 +80,23 @@ impl Unsynced {
         all.dirty.extend(edges.filter(|at| all.stored.contains_key(at)));
     }
 
-    /// A sync saves this part of a file.
-    pub(super) fn save(&mut self, file: Identity, range: &Range<u64>) {
-        let Entry::Occupied(mut entry) = self.0.entry(file) else { return };
+    /// A sync saves this part of a file. Returns the last page that it writes.
+    pub(super) fn save(&mut self, file: Identity, range: &Range<u64>) -> Option<u64> {
+        let Entry::Occupied(mut entry) = self.0.entry(file) else { return None };
         let all = entry.get_mut();
-        for at in all.take_dirty(range) {
-            all.stored.remove(&at);
+        let written = all.take_dirty(range);
+        for at in &written {
+            all.stored.remove(at);
         }
         if all.dirty.is_empty() && all.stored.is_empty() {
             entry.remove();
         }
+        written.last().copied()
     }
 
     pub(super) fn save_all(&mut self) {
         for file in self.0.keys().copied().collect::<Vec<_>>() {
-            self.save(file, &super::WHOLE_FILE);
+            self.save(file, &WHOLE_FILE);
         }
     }
 
@@ -126,9 +128,15 @@ impl Unsynced {
     }
 
     /// These pages have left the node's page cache, so the new data of lost ones is gone.
-    pub(super) fn evict(&self, file: &File, range: &Range<u64>) -> io::Result<()> {
+    pub(super) fn evict(&self, file: &File, pages: &[u64]) -> io::Result<()> {
         let Some(all) = self.0.get(&identity(file)?) else { return Ok(()) };
-        all.lost(range).try_for_each(|(at, page)| put_back(file, at, page))
+        let mut lost = pages.iter().flat_map(|at| all.lost(&(*at..at + 1)));
+        lost.try_for_each(|(at, page)| put_back(file, at, page))
+    }
+
+    /// The positions of the lost pages of a file.
+    pub(super) fn lost(&self, file: Identity) -> Vec<u64> {
+        self.0.get(&file).into_iter().flat_map(|it| it.lost(&WHOLE_FILE)).map(|it| it.0).collect()
     }
 
     /// After a power failure, puts the old data back.
