@@ -166,7 +166,8 @@ class FileModel:
             self.greatest_size = size if is_certain else max(self.greatest_size, size)
 
     def _sync(self, sectors, is_msync=False):
-        may_save_all = is_msync and len({sector // ROUNDING for sector in self.dirty}) == 1
+        parts = {sector // ROUNDING for sector in self.dirty if sector < self.size}
+        may_save_all = is_msync and len(parts) == 1
         for sector in list(self.dirty):
             if sectors is None or sector in sectors:
                 self.saved[sector] = self.dirty.pop(sector)

@@ -3,7 +3,7 @@
 //! The data waits in the page cache of the file system below, also if the node wrote it with
 //! `O_DIRECT` or asked for `sync_file_range`: only a sync is passed on.
 
-use super::device::Device;
+use super::device::{Device, commit};
 use super::files::identity;
 use super::names::{Entry, Names};
 use super::syncfs::{Marker, Written};
@@ -169,6 +169,10 @@ impl Cache {
 
     /// The same sync fails, and saves no data. Returns the pages that it had to write.
     pub(super) fn fail_sync(&self, file: &File, range: &Range<u64>) -> io::Result<Vec<u64>> {
+        // If the truncation were lost, the pages of the new blocks would be put into the old ones.
+        if lock(&self.writes).truncated.contains(&identity(file)?) {
+            commit(&self.root)?;
+        }
         let lost = lock(&self.unsynced).lose(file, range, &self.device)?;
         lock(&self.writes).settle(identity(file)?, range);
         Ok(lost)

@@ -5,7 +5,7 @@ use super::faults::{Access, Fate};
 use super::files::identity;
 use super::known_file::KnownFile;
 use super::names::Entry;
-use super::passthrough::{Backend, aside};
+use super::passthrough::{Backend, Rest, aside};
 use super::{PAGE, WHOLE_FILE, caller, path_of};
 use crate::lock;
 use fuser::INodeNo;
@@ -30,13 +30,6 @@ pub(super) struct Call {
     pub(super) thread: u32,
     /// Those of `open`.
     pub(super) flags: i32,
-}
-
-/// What is still to come of a write that FUSE has split.
-pub(super) struct Rest {
-    inode: INodeNo,
-    range: Range<u64>,
-    fate: Fate,
 }
 
 impl Backend {

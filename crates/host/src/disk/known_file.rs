@@ -69,9 +69,9 @@ impl KnownFile {
         self.cached.values_mut().for_each(|it| *it = false);
     }
 
-    /// Whether ext4 would have a page cached that FUSE has not. The caller has to store it there.
+    /// Whether FUSE cannot have this page. The caller has to store it there.
     pub(super) fn take_missing(&mut self, at: u64) -> bool {
-        self.cached.get_mut(&at).is_some_and(|it| !std::mem::replace(it, true))
+        self.cached.insert(at, true) != Some(true)
     }
 
     pub(super) fn expect_sync(&mut self, caller: (u64, u32), range: Range<u64>) {

@@ -2,7 +2,6 @@
 //! the record of what is not synced.
 
 use super::cache::Cache;
-use super::data::Rest;
 use super::faults::{Access, Fate, Faults};
 use super::inodes::Inodes;
 use super::names::Entry;
@@ -13,6 +12,7 @@ use raftq_common::host_fault::Operation;
 use std::collections::HashMap;
 use std::ffi::OsStr;
 use std::fs::{self, File, Permissions};
+use std::ops::Range;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, lchown};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -35,6 +35,13 @@ pub(super) struct Backend {
     pub(super) has_unreported_error: AtomicBool,
     /// The files that were closed above, and not yet below.
     pub(super) closed: Mutex<Vec<Arc<File>>>,
+}
+
+/// What is still to come of a write that FUSE has split.
+pub(super) struct Rest {
+    pub(super) inode: INodeNo,
+    pub(super) range: Range<u64>,
+    pub(super) fate: Fate,
 }
 
 impl Backend {
