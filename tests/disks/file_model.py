@@ -173,7 +173,7 @@ class FileModel:
                 self.saved[sector] = self.dirty.pop(sector)
                 self.versions.pop(sector, None)
             elif may_save_all or sector // ROUNDING in {at // ROUNDING for at in sectors}:
-                self.saved[sector] |= self.dirty[sector]
+                self.saved[sector] |= self.dirty[sector] | self.versions[sector]
             else:
                 self.notes.add("range")
         self._allocate()
