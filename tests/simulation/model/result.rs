@@ -184,6 +184,7 @@ impl Model<'_> {
             return (Truth::of(rule.successor.is_some() || has_past, false), "");
         }
         let is_plain = rule.successor.is_none() && !has_past;
+        let is_waived = rule.successor.is_some_and(|it| self.rules[it].spec.is_optional());
         let was_due = rule.removed.is_none() || !rule.activations.is_empty();
         let mut all = vec![
             (
@@ -191,7 +192,7 @@ impl Model<'_> {
                 NEVER_ACTED,
             ),
             (self.is_overlapped(rule), "was ended by another fault"),
-            (self.is_crossed(rule), "was crossed by held packets"),
+            (self.is_crossed(rule).min(Truth::of(true, !is_waived)), "was crossed by held packets"),
             (Truth::of(rule.was_edited || !is_plain, false), "was changed by a load"),
         ];
         if rule.origin == Origin::File {
