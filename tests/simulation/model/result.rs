@@ -184,7 +184,8 @@ impl Model<'_> {
             return (Truth::of(rule.successor.is_some() || has_past, false), "");
         }
         let is_plain = rule.successor.is_none() && !has_past;
-        let is_waived = rule.successor.is_some_and(|it| self.rules[it].spec.is_optional());
+        let mut later = std::iter::successors(rule.successor, |it| self.rules[*it].successor);
+        let is_waived = later.any(|it| self.rules[it].spec.is_optional());
         let was_due = rule.removed.is_none() || !rule.activations.is_empty();
         let mut all = vec![
             (
