@@ -264,10 +264,7 @@ impl Model<'_> {
         if rule.spec.effect != Some(Effect::Drop) || !(has(Effect::Hold) || is_open) {
             return Truth::No;
         }
-        // Of several partitions that a packet crosses, the result need only name the first.
-        let first = self.rules.iter().find(|other| other.spec.effect == Some(Effect::Drop));
-        let is_first = first.is_some_and(|first| std::ptr::eq(first, rule));
-        let is_certain = is_first && !is_open && !has(Effect::Accept) && !rule.spec.has("where");
+        let is_certain = !is_open && !has(Effect::Accept) && !rule.spec.has("where");
         let crosses = |activation: &Activation, packet: &Packet| {
             let Some(arrived) = packet.arrived else { return Truth::No };
             let end = activation.end.min(self.closing);

@@ -184,8 +184,6 @@ impl Model<'_> {
             return (Truth::of(rule.successor.is_some() || has_past, false), "");
         }
         let is_plain = rule.successor.is_none() && !has_past;
-        let mut later = std::iter::successors(rule.successor, |it| self.rules[*it].successor);
-        let is_waived = later.any(|it| self.rules[it].spec.is_optional());
         let was_due = rule.removed.is_none() || !rule.activations.is_empty();
         let mut all = vec![
             (
@@ -193,7 +191,7 @@ impl Model<'_> {
                 NEVER_ACTED,
             ),
             (self.is_overlapped(rule), "was ended by another fault"),
-            (self.is_crossed(rule).min(Truth::of(true, !is_waived)), "was crossed by held packets"),
+            (self.is_crossed(rule), "was crossed by held packets"),
             (Truth::of(rule.was_edited || !is_plain, false), "was changed by a load"),
         ];
         if rule.origin == Origin::File {
