@@ -22,6 +22,8 @@ impl Controller {
             gaps.extend(record.failures.iter().cloned());
             if !record.spec.is_optional {
                 gaps.extend(self.crossed(record).or_else(|| self.gap_of(record)));
+            } else if let Some(until) = record.totals.required_until {
+                gaps.extend(self.crossed(record).or_else(|| self.flaw_before(record, until)));
             }
         }
         gaps
@@ -32,11 +34,7 @@ impl Controller {
         let by_activation = || record.closed.iter().find_map(|it| self.gap_in(record, it));
         let is_judged = !record.spec.is_of_step && record.presence != Presence::Replaced;
         if self.phase.ending().is_none() || !is_judged {
-            // A load that replaces a rule does not excuse what had gone wrong before.
-            let is_flawed = |closed: &&Activation| {
-                matches!(closed.shortfall(), Some(Shortfall::Flawed(_) | Shortfall::Late(_)))
-            };
-            return self.gap_in(record, record.closed.iter().find(is_flawed)?);
+            return self.flaw_before(record, Nanos::MAX);
         }
         if !record.totals.has_acted && has_to_have_acted(record) {
             // The last counters of a fleet may yet show that a rule has acted at the very end.
@@ -57,6 +55,15 @@ impl Controller {
             .or_else(|| self.began_at_the_end(record))
             .or_else(|| self.missed(record))
             .or_else(|| self.left_out(record))
+    }
+
+    /// A load that replaces a rule, or makes it optional, does not excuse what had gone wrong.
+    fn flaw_before(&self, record: &Record, until: Nanos) -> Option<Gap> {
+        let is_flawed = |it: &&Activation| {
+            it.began < until
+                && matches!(it.shortfall(), Some(Shortfall::Flawed(_) | Shortfall::Late(_)))
+        };
+        self.gap_in(record, record.closed.iter().find(is_flawed)?)
     }
 
     /// The gap of a fault without a length that got no time, and has left no trace.

@@ -75,7 +75,7 @@ impl Controller {
         let is_retimed = record.spec.times() != spec.times();
         let is_due = next_start(record).is_some_and(|next| next.start <= self.t);
         let was_due = !is_new && (is_due || record.awaits_trigger(self.t));
-        update(record, spec);
+        update(record, spec, self.t);
         if is_new {
             // A fault that was off stays so, unless another version of it was in force since.
             let stays_off = matches!(record.presence, Presence::Removed(_))
@@ -105,7 +105,7 @@ impl Controller {
             (record.spec.times() != spec.times(), event(&record.spec) != event(&spec));
         let is_rescheduled =
             is_retimed || record.spec.is_started_by_engine() != spec.is_started_by_engine();
-        update(record, spec);
+        update(record, spec, self.t);
         (record.origin, record.revision) = (Origin::Edit, record.revision.wrapping_add(1));
         if is_other_event {
             record.agenda = Agenda::default();
@@ -242,7 +242,10 @@ fn miss_owed(record: &mut Record, t: Nanos) -> Option<String> {
 }
 
 /// Gives a record the text of its rule in the loaded file.
-fn update(record: &mut Record, mut spec: Spec) {
+fn update(record: &mut Record, mut spec: Spec, t: Nanos) {
+    if spec.is_optional && !record.spec.is_optional {
+        record.totals.required_until = Some(t);
+    }
     spec.keep_drawn_times(&record.spec);
     record.spec = spec;
     if let Switch::Off { rearms } = &mut record.switch {

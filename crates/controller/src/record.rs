@@ -147,6 +147,8 @@ pub(super) struct Totals {
     pub(super) idle_additions: u64,
     /// How many segments have crossed its partition after a hold.
     pub(super) crossed: u64,
+    /// When a load has last made it optional.
+    pub(super) required_until: Option<Nanos>,
     /// The engine's counts at the end of the last activation.
     pub(super) counts: RuleTally,
     pub(super) first_start: Option<Nanos>,

@@ -74,7 +74,7 @@ impl Engine {
         }
         let start = self.start.unwrap_or_default();
         for held in self.held.iter().filter(|held| ended(held)) {
-            if let Some(rule) = crossed_partition(plan, held, flows, start) {
+            for rule in crossed_partitions(plan, held, flows, start) {
                 plan.counters.rules[usize::from(rule)].crossed.add(held.facts.segments.into());
             }
         }
@@ -111,12 +111,17 @@ impl Engine {
     }
 }
 
-/// The active rule that would have dropped a packet on arrival, if no rule had held it.
-fn crossed_partition(plan: &Prepared, held: &Held, flows: &Flows, start: Nanos) -> Option<u16> {
+/// The active rules that were meant to drop a packet on arrival, if no rule had held it.
+fn crossed_partitions(
+    plan: &Prepared,
+    held: &Held,
+    flows: &Flows,
+    start: Nanos,
+) -> impl Iterator<Item = u16> {
     let (layout, facts) = (&plan.layout, &held.facts);
     let mut at = layout.begin(facts);
     let step = |rule: u16| &layout.steps[usize::from(rule)];
-    let is_partition = |index: u16| {
+    let is_partition = move |index: u16| {
         let rule = &plan.table.rules[usize::from(index)];
         let filter = &rule.filter;
         let takes_all = filter.chance.is_none()
@@ -126,10 +131,10 @@ fn crossed_partition(plan: &Prepared, held: &Held, flows: &Flows, start: Nanos) 
         let rejects = matches!(rule.actions.last(), Some(Action::Reject(_)));
         takes_all && (rejects || layout.drops(index, facts))
     };
-    std::iter::from_fn(|| layout.next_open(facts, &mut at))
-        .filter(|rule| matches(step(*rule), facts, flows, start))
-        .take_while(|rule| !step(*rule).accepts)
-        .find(|rule| is_partition(*rule) && start + step(*rule).since <= held.arrived)
+    std::iter::from_fn(move || layout.next_open(facts, &mut at))
+        .filter(move |rule| matches(step(*rule), facts, flows, start))
+        .take_while(move |rule| !step(*rule).accepts)
+        .filter(move |rule| is_partition(*rule) && start + step(*rule).since <= held.arrived)
 }
 
 /// Reverses the order in which a rule's packets leave. `all` is in order of arrival.
