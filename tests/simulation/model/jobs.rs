@@ -108,10 +108,14 @@ impl Model<'_> {
     /// last pause has. This follows its jobs until one fails, or ends these faults early.
     pub(super) fn check_process(&mut self, node: usize) {
         let (history, mut kills, mut pauses) = (self.history, 0, 0);
-        for job in history.jobs.iter().filter(|job| job.node == node) {
+        let jobs = || {
+            history.jobs.iter().filter(|job| job.node == node && harm(job.action) != Harm::Impairs)
+        };
+        // A removal does not wait for the jobs of a pause.
+        let removed = jobs().filter(|job| job.action == "remove").map(|job| job.done).min();
+        for job in jobs() {
             let count = match harm(job.action) {
-                Harm::Impairs => continue,
-                _ if !self.keeps_out(job) => return,
+                _ if !self.keeps_out(job) || removed.is_some_and(|at| at <= job.done) => return,
                 Harm::Pauses => &mut pauses,
                 _ => &mut kills,
             };
