@@ -18,6 +18,8 @@ pub struct Pods {
     all: Vec<Pod>,
     /// Why one of them could not be read.
     unread: Option<String>,
+    /// Whether raftq has found them through the API of Kubernetes.
+    has_api: bool,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -34,15 +36,15 @@ struct Pod {
 }
 
 impl Pods {
-    /// Reads those of the nodes that raftq has found through the API of Kubernetes.
+    /// Reads those of the nodes that are pods.
     pub(super) fn look(nodes: &[Node]) -> Self {
         let has_api = pinned::has_context() || kubernetes::is_inside();
-        let names = nodes.iter().filter_map(Node::container).filter(|_| has_api);
-        let mut pods = Self::default();
-        for pod in names.filter_map(Pod::read) {
-            match pod {
-                Ok(pod) => pods.all.push(pod),
-                Err(why) => pods.unread = Some(why),
+        let mut pods = Self { has_api, ..Self::default() };
+        for name in nodes.iter().filter_map(Node::container).filter(|it| it.contains('/')) {
+            match has_api.then(|| Pod::read(name)).flatten() {
+                Some(Ok(pod)) => pods.all.push(pod),
+                Some(Err(why)) => pods.unread = Some(why),
+                None => pods.unread = Some(format!("raftq has not read the pod {}", shown(name))),
             }
         }
         pods
@@ -58,17 +60,33 @@ impl Pods {
     /// Refuses a table whose faults may make the kubelet take a member out of the cluster.
     pub(super) fn admit(&self, table: &Table, allows: FaultFlags) -> Result<(), Error> {
         let is_felt = table.rules.iter().any(may_cut) || !table.faults.is_empty();
-        let pod = self.all.iter().find(|it| it.leaves && is_felt && !allows.is_disposable());
-        pod.map_or(Ok(()), |pod| {
+        if !is_felt || allows.is_disposable() {
+            return Ok(());
+        }
+        self.danger(table.requires_steady_state).map_or(Ok(()), |(why, remedy)| {
+            let hint = format!("{remedy}, or pass --disposable if the cluster may be lost");
+            Err(Error::input_with_hint(why, hint))
+        })
+    }
+
+    /// Why a fault may cost a member, and the remedy. Other files than those that require a steady
+    /// state may name pods on a host without kubectl.
+    fn danger(&self, requires_steady_state: bool) -> Option<(String, &'static str)> {
+        if let Some(pod) = self.all.iter().find(|it| it.leaves) {
             let why = format!(
                 "a fault may fail the liveness probe of {}, whose preStop hook seems to take the \
                  node out of its cluster",
                 shown(&pod.name)
             );
-            let hint =
-                "remove the hook or the probe, or pass --disposable if the cluster may be lost";
-            Err(Error::input_with_hint(why, hint))
-        })
+            return Some((why, "remove the hook or the probe"));
+        }
+        let remedy = if self.has_api {
+            "check that you may `get` these pods"
+        } else {
+            "name the pods with `statefulset` or `selector`, so that raftq asks kubectl"
+        };
+        let why = self.warning().filter(|_| self.has_api || requires_steady_state)?;
+        Some((why, remedy))
     }
 
     /// What a fault may cause, as a sentence.
@@ -154,6 +172,15 @@ mod tests {
         ] {
             assert_eq!(pod("x", 2).change(now).as_deref(), expected);
         }
+    }
+
+    #[test]
+    fn a_pod_that_was_not_read_is_dangerous() {
+        let unread = |has_api| Pods { all: Vec::new(), unread: Some("unread".into()), has_api };
+        assert!(unread(true).danger(false).is_some_and(|it| it.1.contains("`get`")));
+        assert!(unread(false).danger(true).is_some_and(|it| it.1.contains("`selector`")));
+        assert!(unread(false).danger(false).is_none() && unread(false).warning().is_some());
+        assert_eq!(Pods::default().danger(true), None);
     }
 
     #[test]
