@@ -12,7 +12,7 @@
 //! doctor           what this host is missing; distribution: how to install it
 //! family           the processes of a node
 //! systemd          its services
-//! poll, terminal, loop_device, file_blocks, state_directory
+//! poll, terminal, loop_device, file_blocks, fuse_cache, state_directory
 //! ```
 
 #![allow(
@@ -27,6 +27,7 @@ pub mod doctor;
 pub mod family;
 pub mod file_blocks;
 pub mod firewall;
+pub mod fuse_cache;
 pub mod loop_device;
 pub mod net;
 pub mod packets;

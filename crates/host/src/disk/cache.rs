@@ -109,8 +109,12 @@ impl Cache {
         mode: FallocateFlags,
         range: Range<u64>,
     ) -> io::Result<()> {
+        let discards = mode.intersects(FallocateFlags::PUNCH_HOLE | FallocateFlags::ZERO_RANGE);
+        if discards {
+            lock(&self.unsynced).restore_device(file, &range, &self.device)?;
+        }
         fallocate(file, mode, range.start, range.end - range.start)?;
-        if mode.intersects(FallocateFlags::PUNCH_HOLE | FallocateFlags::ZERO_RANGE) {
+        if discards {
             let identity = identity(file)?;
             lock(&self.unsynced).discard(identity, &range);
             lock(&self.writes).settle(identity, &range);
@@ -125,6 +129,7 @@ impl Cache {
 
     pub(super) fn resize(&self, file: &File, size: u64) -> io::Result<()> {
         let (identity, former) = (identity(file)?, file.metadata()?.len());
+        lock(&self.unsynced).restore_device(file, &(size..u64::MAX), &self.device)?;
         file.set_len(size)?;
         if size < former {
             lock(&self.unsynced).discard(identity, &(size..u64::MAX));
@@ -157,8 +162,10 @@ impl Cache {
         if let Some(last) = last.filter(|_| is_partial) {
             // Without a new block, ext4 would not store the size that this page needs. If there is
             // no space for one, the sync says so.
-            let end = file.metadata()?.len().min(last + PAGE as u64);
+            let before = file.metadata()?;
+            let end = before.len().min(last + PAGE as u64);
             let _ = fallocate(file, FallocateFlags::empty(), last, end.saturating_sub(last));
+            file.set_modified(before.modified()?)?;
         }
         match (is_partial, only_data) {
             (true, _) => file_blocks::sync_range(file, range),

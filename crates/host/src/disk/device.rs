@@ -37,7 +37,11 @@ impl Device {
     /// Changes bytes of one page of a file, in the cache and where they are stored. Unlike a sync,
     /// this saves nothing else.
     pub(super) fn write_through(&self, file: &File, at: u64, bytes: &[u8]) -> io::Result<()> {
-        file.write_all_at(bytes, at)?;
+        file.write_all_at(bytes, at).and_then(|()| self.store(file, at, bytes))
+    }
+
+    /// The same only where they are stored.
+    pub(super) fn store(&self, file: &File, at: u64, bytes: &[u8]) -> io::Result<()> {
         file_blocks::position(file, at)?.map_or(Ok(()), |it| self.image.write_all_at(bytes, it))
     }
 }

@@ -150,10 +150,6 @@ impl Faults {
         self.any(|it| matches!(it.effect, Effect::Error(_)) && it.of.contains(&Operation::Write))
     }
 
-    pub(super) fn may_delay(&self) -> bool {
-        self.any(|fault| !matches!(fault.effect, Effect::Error(_) | Effect::Trace))
-    }
-
     pub(super) fn disturb_reads(&self) -> bool {
         self.any(|fault| fault.of.contains(&Operation::Read))
     }

@@ -9,7 +9,7 @@ use std::ops::Range;
 const OPENERS_MAX: usize = 16;
 
 #[derive(Default)]
-pub(super) struct KnownFile {
+pub(super) struct FileState {
     /// The pages that ext4 would have cached, and whether FUSE has. It keeps no page of which it
     /// has seen only a part, or whose write has failed, and none after a truncation.
     cached: BTreeMap<u64, bool>,
@@ -29,7 +29,7 @@ pub(super) struct KnownFile {
     to_sync: HashMap<(u64, u32), Range<u64>>,
 }
 
-impl KnownFile {
+impl FileState {
     /// Returns whether the kernel may keep its cache.
     pub(super) fn open(&mut self, thread: u32) -> bool {
         self.openers.retain(|it| *it != thread);
@@ -69,9 +69,14 @@ impl KnownFile {
         self.cached.values_mut().for_each(|it| *it = false);
     }
 
-    /// Whether FUSE cannot have this page. The caller has to store it there.
-    pub(super) fn take_missing(&mut self, at: u64) -> bool {
-        self.cached.insert(at, true) != Some(true)
+    /// Whether FUSE has this page, unless it was evicted.
+    pub(super) fn is_in_fuse(&self, at: u64) -> bool {
+        self.cached.get(&at) == Some(&true)
+    }
+
+    /// ext4 would have these pages cached.
+    pub(super) fn set_in_fuse(&mut self, pages: &[u64], is_in_fuse: bool) {
+        self.cached.extend(pages.iter().map(|at| (*at, is_in_fuse)));
     }
 
     pub(super) fn expect_sync(&mut self, caller: (u64, u32), range: Range<u64>) {

@@ -1,7 +1,7 @@
 //! The files that the kernel knows of the layer. Each has the number of its inode below, and is
 //! kept open there, so that renaming and removing it need no care.
 
-use super::known_file::KnownFile;
+use super::file_state::FileState;
 use super::{PAGE, REMOVED, path_of};
 use crate::lock;
 use fuser::{FileAttr, FileType, INodeNo};
@@ -21,12 +21,12 @@ struct Inode {
     file: Arc<File>,
     /// How many the kernel has not forgotten.
     lookups: u64,
-    known: KnownFile,
+    known: FileState,
 }
 
 impl Inodes {
     pub(super) fn new(root: File) -> Self {
-        let root = Inode { file: Arc::new(root), lookups: u64::MAX, known: KnownFile::default() };
+        let root = Inode { file: Arc::new(root), lookups: u64::MAX, known: FileState::default() };
         Self(Mutex::new(HashMap::from([(INodeNo::ROOT.0, root)])))
     }
 
@@ -39,10 +39,10 @@ impl Inodes {
     }
 
     /// Uses the kernel's state of a file. One that it has forgotten has none.
-    pub(super) fn known<T>(&self, inode: INodeNo, work: impl FnOnce(&mut KnownFile) -> T) -> T {
+    pub(super) fn known<T>(&self, inode: INodeNo, work: impl FnOnce(&mut FileState) -> T) -> T {
         match lock(&self.0).get_mut(&inode.0) {
             Some(it) => work(&mut it.known),
-            None => work(&mut KnownFile::default()),
+            None => work(&mut FileState::default()),
         }
     }
 
@@ -79,7 +79,7 @@ impl Inodes {
     /// Counts a lookup of this file, which is known by its name from now on.
     pub(super) fn add(&self, file: File) -> io::Result<FileAttr> {
         let (found, file) = (attributes(&file.metadata()?)?, Arc::new(file));
-        let new = Inode { file: Arc::clone(&file), lookups: 0, known: KnownFile::default() };
+        let new = Inode { file: Arc::clone(&file), lookups: 0, known: FileState::default() };
         let mut all = lock(&self.0);
         let inode = all.entry(found.ino.0).or_insert(new);
         (inode.file, inode.lookups) = (file, inode.lookups + 1);

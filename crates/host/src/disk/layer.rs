@@ -1,10 +1,10 @@
 //! A FUSE file system that passes each operation on to the one that it is mounted over. The kernel
 //! checks permissions, and keeps locks and mapped pages.
 
-use super::data::Call;
 use super::inodes::attributes;
 use super::names::Entry;
-use super::passthrough::Backend;
+use super::passthrough::{Backend, aside};
+use super::reads_writes::Call;
 use super::{caller, nameless, path_of};
 use crate::lock;
 use fuser::{
@@ -16,6 +16,7 @@ use fuser::{
 use nix::errno::Errno;
 use nix::libc::{S_ISGID, UTIME_NOW, UTIME_OMIT};
 use raftq_common::host_fault::{FileSystem, Operation};
+use raftq_kernel::fuse_cache::is_loader;
 use rustix::fs::{AtFlags, CWD, FallocateFlags, Mode, Timespec, Timestamps, XattrFlags};
 use std::collections::HashMap;
 use std::ffi::{OsStr, OsString};
@@ -340,13 +341,27 @@ impl Filesystem for Layer {
     }
 
     fn open(&self, by: &Request, inode: INodeNo, _: OpenFlags, _: bool, reply: ReplyOpen) {
+        if is_loader(by.pid()) {
+            let flags = FopenFlags::FOPEN_KEEP_CACHE | FopenFlags::FOPEN_NOFLUSH;
+            return reply.opened(FileHandle(self.below.new_handle()), flags);
+        }
         self.below.finish_closes();
-        let (handle, flags) = open(&self.below, inode, by.pid());
-        reply!(reply, self.below.restore_cache(inode), () => reply.opened(handle, flags));
+        let (below, (handle, flags)) =
+            (Arc::clone(&self.below), open(&self.below, inode, by.pid()));
+        reply!(reply, below.uncached_lost_pages(inode), pages => if pages.is_empty() {
+            reply.opened(handle, flags);
+        } else {
+            aside(move || {
+                below.load(inode, pages);
+                reply.opened(handle, flags);
+            });
+        });
     }
 
     fn flush(&self, by: &Request, inode: INodeNo, _: FileHandle, _: LockOwner, reply: ReplyEmpty) {
-        if self.kind == FileSystem::Ext4Defaults {
+        if is_loader(by.pid()) {
+            reply.ok();
+        } else if self.kind == FileSystem::Ext4Defaults {
             reply!(reply, self.below.close(inode, by.pid()));
         } else {
             // The kernel does not ask again.

@@ -6,7 +6,7 @@
 //! device.rs     the loop device;  files.rs  the files on it, and damage to them
 //! layer.rs      passes operations on to the file system below (mounted.rs, passthrough.rs,
 //!               inodes.rs)
-//! data.rs       reads, writes and syncs as on ext4 (known_file.rs, caller.rs)
+//!   reads_writes.rs, syncs.rs, auto_da_alloc.rs   behave as ext4 does (file_state.rs, caller.rs)
 //! faults.rs     delays them, or lets them fail;  last_operations.rs  those before a hold
 //! sweep.rs      the points of `hold: each`
 //! cache.rs      what was changed through the layer, and not synced:
@@ -19,21 +19,23 @@
 //! `hang` blocks operations in the layer and does not freeze the file system, which would stay
 //! frozen and mounted if raftq and its helper were killed.
 
+mod auto_da_alloc;
 mod cache;
 mod caller;
-mod data;
 mod device;
 mod faults;
+mod file_state;
 mod files;
 mod inodes;
-mod known_file;
 mod last_operations;
 mod layer;
 mod mounted;
 mod names;
 mod passthrough;
+mod reads_writes;
 mod sweep;
 mod syncfs;
+mod syncs;
 mod torn;
 mod unsynced;
 mod writes;

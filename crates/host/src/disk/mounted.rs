@@ -48,8 +48,8 @@ impl Mounted {
         setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })?;
         let ((marker, source), device) = (Marker::new()?, device()?);
         let cache = Cache::new(root.try_clone()?, below, marker, names);
-        let below = Backend::new(root.try_clone()?, cache, faults, source.metadata()?.rdev());
-        let below = Arc::new(below);
+        let (root, number) = (root.try_clone()?, source.metadata()?.rdev());
+        let below = Arc::new(Backend::new(root, cache, faults, number, directory.to_owned()));
         let layer = Layer::new(Arc::clone(&below), kind);
         let options = format!(
             "fd={},rootmode=40000,user_id=0,group_id=0,allow_other,default_permissions,\
@@ -67,7 +67,6 @@ impl Mounted {
         let mut config = Config::default();
         config.n_threads = Some(THREADS);
         let session = Session::from_fd(layer, device.into(), SessionACL::All, config)?;
-        mounted.below.kernel.get_or_init(|| session.notifier());
         mounted.session = Some(session.spawn()?);
         Ok(mounted)
     }

@@ -6,7 +6,7 @@ use super::faults::{Access, Fate, Faults};
 use super::inodes::Inodes;
 use super::names::Entry;
 use crossbeam_channel::{Receiver, bounded};
-use fuser::{FileAttr, FileType, INodeNo, Notifier, Owner};
+use fuser::{FileAttr, FileType, INodeNo, Owner};
 use nix::libc::S_ISGID;
 use raftq_common::host_fault::Operation;
 use std::collections::HashMap;
@@ -14,9 +14,9 @@ use std::ffi::OsStr;
 use std::fs::{self, File, Permissions};
 use std::ops::Range;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, lchown};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex};
 use std::{io, thread};
 
 /// What an operation works on, in whichever thread.
@@ -26,7 +26,8 @@ pub(super) struct Backend {
     pub(super) faults: Arc<Faults>,
     /// The number of the device that the layer is mounted from.
     pub(super) device: u64,
-    pub(super) kernel: OnceLock<Notifier>,
+    /// Where it is mounted.
+    pub(super) mount: PathBuf,
     /// The next handle. Each `open` gets a higher one.
     pub(super) handles: AtomicU64,
     /// By their threads, the writes that are under way.
@@ -45,10 +46,16 @@ pub(super) struct Rest {
 }
 
 impl Backend {
-    pub(super) fn new(root: File, cache: Cache, faults: Arc<Faults>, device: u64) -> Self {
-        let (inodes, (kernel, handles, rests, has_unreported_error, closed)) =
+    pub(super) fn new(
+        root: File,
+        cache: Cache,
+        faults: Arc<Faults>,
+        device: u64,
+        mount: PathBuf,
+    ) -> Self {
+        let (inodes, (handles, rests, has_unreported_error, closed)) =
             (Inodes::new(root), Default::default());
-        Self { inodes, cache, faults, device, kernel, handles, rests, has_unreported_error, closed }
+        Self { inodes, cache, faults, device, mount, handles, rests, has_unreported_error, closed }
     }
 
     pub(super) fn new_handle(&self) -> u64 {
@@ -125,21 +132,22 @@ impl Backend {
         self.cache.renew(&*self.inodes.file(new.ino)?).map(|()| new)
     }
 
-    /// An operation that has to wait does so in a thread of its own, and stops no other.
+    /// An operation that has to wait does so in a thread of its own, and stops no other. A sync
+    /// that fails waits for reads.
     pub(super) fn pass<T>(
         self: &Arc<Self>,
         fate: Fate,
         work: impl FnOnce(&Self, io::Result<()>) -> io::Result<T> + Send + 'static,
         done: impl FnOnce(io::Result<T>) + Send + 'static,
     ) {
-        let (below, is_delayed) = (Arc::clone(self), fate.is_delayed());
+        let (below, may_wait) = (Arc::clone(self), fate.is_delayed() || fate.fails);
         let job = move || {
             let result = work(&below, below.faults.wait(&fate).and(below.cache.catch_up()));
             let result = result.inspect_err(|error| below.faults.count_error(error));
             below.faults.wait_after(&fate);
             done(result);
         };
-        if is_delayed { aside(job) } else { job() }
+        if may_wait { aside(job) } else { job() }
     }
 }
 

@@ -68,12 +68,23 @@ impl Unsynced {
         self.0.entry(file).or_default().dirty.extend(pages(range));
     }
 
+    /// Gives the device its old pages before they are discarded, which a power failure may undo.
+    pub(super) fn restore_device(
+        &self,
+        file: &File,
+        range: &Range<u64>,
+        device: &Device,
+    ) -> io::Result<()> {
+        let Some(all) = self.0.get(&identity(file)?) else { return Ok(()) };
+        let mut inside = all.stored.range(range.clone()).filter(|it| is_inside(*it.0, range));
+        inside.try_for_each(|(at, page)| device.store(file, *at, contents(page.as_ref())))
+    }
+
     /// These bytes were cut off, or replaced by a hole.
     pub(super) fn discard(&mut self, file: Identity, range: &Range<u64>) {
         let Some(all) = self.0.get_mut(&file) else { return };
-        let is_inside = |at: u64| range.start <= at && at + PAGE as u64 <= range.end;
-        all.dirty.retain(|at| !is_inside(*at));
-        all.stored.retain(|at, _| !is_inside(*at));
+        all.dirty.retain(|at| !is_inside(*at, range));
+        all.stored.retain(|at, _| !is_inside(*at, range));
         // The zeros in a part of a page are a write.
         let edges = [range.start, range.end].into_iter().filter(|at| at % PAGE as u64 != 0);
         let edges = edges.map(|at| at - at % PAGE as u64);
@@ -149,6 +160,10 @@ impl Unsynced {
             stored.try_for_each(|(at, page)| put_back(file, *at, contents(page.as_ref())))
         })
     }
+}
+
+fn is_inside(page: u64, range: &Range<u64>) -> bool {
+    range.start <= page && page + PAGE as u64 <= range.end
 }
 
 fn contents(page: Option<&Vec<u8>>) -> &[u8] {
