@@ -33,6 +33,8 @@ class FileModel:
         # The sectors that a failed sync has marked as written, and those that left the cache then.
         self.dropped, self.evicted = set(), set()
         self.wrong_read = None
+        # The sectors that were changed by a `write`, and not through a mapping.
+        self.written = set()
         self.size = self.least_size = self.greatest_size = 0
         # The versions of each page that has no block yet, and the pages that may have one.
         self.new_pages, self.old_pages = defaultdict(list), set()
@@ -100,6 +102,9 @@ class FileModel:
         match event:
             case Written(description, sectors, byte) if description.file == self.file:
                 self._change(sectors, byte)
+                self.written |= set() if event.is_mapped else set(sectors)
+                if sectors.start > self.size:
+                    self._zero_tail(is_committed)
             case Zeroed(self.file, sectors, _, is_truncation):
                 self._zero(sectors, is_truncation, is_committed)
             case Resized(self.file, size, how):
@@ -156,7 +161,13 @@ class FileModel:
         if self.is_ordered and is_truncation and sectors and not is_committed:
             self.has_lost_truncation = True
 
+    def _zero_tail(self, is_committed):
+        if is_committed and self.size % PER_PAGE:
+            self.ordered_pages.add(page_of(self.size))
+
     def _resize(self, size, how, is_committed):
+        if size > self.size and how != "write":
+            self._zero_tail(is_committed)
         is_cut, self.size = size < self.size, size
         self.is_preallocated |= how == "fallocate"
         self.was_emptied |= size == 0 and how == "truncate"
@@ -166,12 +177,13 @@ class FileModel:
             self.greatest_size = size if is_certain else max(self.greatest_size, size)
 
     def _sync(self, sectors, is_msync=False):
-        parts = {sector // ROUNDING for sector in self.dirty if sector < self.size}
-        may_save_all = is_msync and len(parts) == 1
+        dirty = {sector for sector in self.dirty if sector < self.size}
+        may_save_all = is_msync and len({at // ROUNDING for at in dirty & self.written}) <= 1
         for sector in list(self.dirty):
             if sectors is None or sector in sectors:
                 self.saved[sector] = self.dirty.pop(sector)
                 self.versions.pop(sector, None)
+                self.written.discard(sector)
             elif may_save_all or sector // ROUNDING in {at // ROUNDING for at in sectors}:
                 self.saved[sector] |= self.dirty[sector] | self.versions[sector]
             else:

@@ -50,6 +50,7 @@ class Written:
     sectors: range
     byte: int
     is_ok: bool
+    is_mapped: bool = False
 
 
 @dataclass
@@ -266,7 +267,7 @@ class History:
         return []
 
     def store(self, extent, number, _offset, _length, byte):
-        yield Written(self.mappings[number], sector_range(*extent), byte, True)
+        yield Written(self.mappings[number], sector_range(*extent), byte, True, is_mapped=True)
 
     def load(self, runs, number, offset, _length):
         yield self._read(self.mappings[number].file, runs, offset, sum(count for _, count in runs))

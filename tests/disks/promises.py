@@ -35,7 +35,7 @@ def check(disks, kind, sequence):
     """Returns what has occurred, as evidence that the faults act."""
     seen = set()
     with Node(disks.kernel if kind == "kernel" else disks.raftq, kind) as node:
-        promises = Promises(State({}, {}))
+        promises = Promises(State({}, {}), kind == "kernel")
         for operation in sequence:
             result = node.apply(operation)
             if operation[0] != "power_failure":
@@ -58,8 +58,8 @@ def expected(_kind):
 class Promises:
     """What may be read, and what may be left after a power failure."""
 
-    def __init__(self, state):
-        self.history = History(state)
+    def __init__(self, state, is_kernel):
+        self.history, self.is_kernel = History(state), is_kernel
         self.files = defaultdict(File, {file: File(old) for file, old in state.contents.items()})
         # The files that each entry may have after a power failure.
         self.entries = defaultdict(lambda: {None})
@@ -95,7 +95,7 @@ class Promises:
 
     def after_crash(self, state):
         """A file's last block can have old data beyond its end, which shows when the file grows."""
-        promises = Promises(state)
+        promises = Promises(state, self.is_kernel)
         for file, contents in state.contents.items():
             for sector in range(contents.size, contents.size + -contents.size % PER_PAGE):
                 promises.files[file].memory[sector] |= self.files[file].disk[sector]
@@ -119,7 +119,8 @@ class Promises:
                 self.files[file].resize(size)
             case history.Synced(description, sectors, True):
                 file = self.files[description.file]
-                file.save(file.doubts[description], sectors)
+                forgotten = file.beyond_saved_size(sectors) if self.is_kernel else set()
+                file.save(file.doubts[description] | forgotten, sectors)
                 self._save_names([entry for entry in self.entries if entry[0] == description.file])
             case history.Synced(description, _, False):
                 self.files[description.file].doubt(description)
@@ -180,6 +181,16 @@ class File:
             self.least_size = self.greatest_size = self.size
         self.unsynced -= saved
         self.exposed -= saved
+
+    def beyond_saved_size(self, sectors):
+        """What ext4 loses of a synced range, against its promise.
+
+        If a file has unsynced data after the range, ext4 does not store the size that a write into
+        its last stored block needs. raftq's disk has to.
+        """
+        if sectors is None or max(self.unsynced, default=0) < sectors.stop:
+            return set()
+        return {sector for sector in sectors if sector >= self.least_size}
 
     def doubt(self, description):
         self.exposed |= self.unsynced
