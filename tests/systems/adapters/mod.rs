@@ -111,14 +111,34 @@ fn systems_from_elsewhere_hold() {
     }
 }
 
+/// Writes the shipped adapter with one more variant, and returns its path.
+fn nats_with(directory: &Scratch, variant: &str) -> String {
+    let shipped = fs::read_to_string(root().join("adapters/nats/adapter.yaml")).expect("a file");
+    let adapter = directory.path().join("nats.yaml");
+    fs::write(&adapter, shipped + variant).expect("an adapter");
+    adapter.display().to_string()
+}
+
 #[test]
 fn nats_answers_more_listings_than_it_allows_consumers() {
     let directory = Scratch::new("rqunit").expect("a directory");
+    // Servers that dial each other at once may close both routes, and dial again a second later.
+    // Until each has its four routes to each other one, NATS drops responses.
+    let variant = r"
+  meshed:
+    steps:
+      - name: wait for all routes
+        get: /routez
+        answers: [{ when: body.num_routes == 8, is: done }]
+";
+    let adapter = nats_with(&directory, variant);
     // By default a stream has up to 1,000 consumers, and the one of a listing stays for 30 s.
-    let scenario = "cluster: { adapter: nats, nodes: 3 }\n\
-        load: { workload: set, clients: 4, keys: 2, per_key: 100, mix: { read: 9, add: 1 }, \
-        timeout: 15s, rate: 150 }\nrules: []\nlasts: 24s\n";
-    let (code, said) = run(&directory, scenario, &[]);
+    let scenario = format!(
+        "cluster: {{ adapter: '{adapter}:meshed', nodes: 3 }}\n\
+         load: {{ workload: set, clients: 4, keys: 2, per_key: 100, mix: {{ read: 9, add: 1 }}, \
+         timeout: 15s, rate: 150 }}\nrules: []\nlasts: 24s\n"
+    );
+    let (code, said) = run(&directory, &scenario, &[]);
     let history = fs::read_to_string(directory.path().join("run/history.jsonl")).expect(&said);
     // Only listings count: NATS may refuse an add until all servers know of the new stream.
     let listings = |kind: &str| {
@@ -131,7 +151,6 @@ fn nats_answers_more_listings_than_it_allows_consumers() {
 #[test]
 fn a_nats_node_that_starts_late_gets_its_replica() {
     let directory = Scratch::new("rqunit").expect("a directory");
-    let shipped = fs::read_to_string(root().join("adapters/nats/adapter.yaml")).expect("a file");
     let variant = r#"
   late:
     node:
@@ -143,9 +162,7 @@ fn a_nats_node_that_starts_late_gets_its_replica() {
         - '{{ tool("nats-2.15/nats-server-2.15") }}'
         - "--config={{ node.data }}/nats.conf"
 "#;
-    let adapter = directory.path().join("nats.yaml");
-    fs::write(&adapter, shipped + variant).expect("an adapter");
-    let scenario = scenario(&format!("{}:late", adapter.display()), "{ write: 1 }");
+    let scenario = scenario(&format!("{}:late", nats_with(&directory, variant)), "{ write: 1 }");
     let scenario = scenario.replace("' }", "', nodes: 5 }").replace("4s", "100ms");
     let (code, said) = run(&directory, &scenario, &[]);
     assert!(code == Some(0) && said.contains("5 nodes agree on the digest"), "{said}");
