@@ -90,7 +90,11 @@ impl Host {
     }
 
     fn begin(&mut self, action: &str) -> String {
-        let Request::Inject(fault) = begin("it", action, self.seed) else { unreachable!() };
+        self.begin_as("it", action)
+    }
+
+    fn begin_as(&mut self, rule: &str, action: &str) -> String {
+        let Request::Inject(fault) = begin(rule, action, self.seed) else { unreachable!() };
         // Without the layer a power failure acts only in part, which the rule has to allow.
         let optional = !self.has_layer && action.contains("power_failure");
         let inject = Request::Inject(Activation { optional, ..fault });

@@ -1,7 +1,8 @@
 //! The page cache of the layer, where FUSE by itself would differ from ext4.
 
-use super::Host;
 use super::power::{cut, shell};
+use super::{Host, LIMIT, STEP};
+use raftq_common::clock::wait_for;
 use raftq_common::host_fault::{DiskPlan, FileSystem};
 use serde_json::json;
 
@@ -37,6 +38,32 @@ fn the_data_of_a_failed_sync_is_read_until_it_leaves_the_cache() {
         assert_eq!(host.node.ask("read('log')[:1].decode()"), "n");
         assert_eq!(host.node.ask("read_from_disk('log')[:1].decode()"), "o");
     }
+}
+
+#[test]
+fn a_failed_sync_of_a_file_without_a_name_is_the_same_during_a_delay() {
+    let mut host = with_log(1);
+    host.begin("{ disk: { error: sync } }");
+    host.begin_as("delay", "{ disk: { slow: 1ms } }");
+    assert_eq!(host.node.ask("os.unlink('log'), os.pwrite(f, b'n', 0), os.fsync(f)"), "EIO");
+    let evicted = "os.posix_fadvise(f, 0, 0, os.POSIX_FADV_DONTNEED) or os.pread(f, 1, 0).decode()";
+    assert_eq!(host.node.ask(evicted), "o");
+}
+
+#[test]
+fn a_helper_that_is_killed_while_it_waits_for_a_page_ends() {
+    let mut host = with_log(8192);
+    host.node.ask("os.posix_fadvise(f, 0, 0, os.POSIX_FADV_DONTNEED), os.pwrite(f, b'n', 0)");
+    host.begin_as("hold", "{ disk: { hold: { before: read } } }");
+    // This locks the changed page, which the failed sync has to bring into the cache.
+    host.node.ask("os.posix_fadvise(f, 0, 0, os.POSIX_FADV_DONTNEED)");
+    host.node.ask("os.posix_fadvise(f, 0, 8192, os.POSIX_FADV_WILLNEED)");
+    assert_eq!(host.helper.receive(), json!({ "Held": "hold" }));
+    host.begin("{ disk: { error: sync } }");
+    assert_eq!(host.node.ask("os.fsync(f)"), "EIO");
+    host.helper.0.kill().expect("it runs");
+    let ended = || host.helper.0.try_wait().expect("a child");
+    wait_for("all threads of the helper to end", LIMIT, STEP, ended).expect("they end");
 }
 
 #[test]
