@@ -365,7 +365,12 @@ impl Record {
         if activation.target == Target::Trigger {
             activation.is_counted = activation.cause == Cause::Switch;
         } else if matches!(activation.cause, Cause::Schedule | Cause::Event) {
-            activation.is_counted = !self.spec.is_unlimited() || self.agenda.started == 0;
+            // `auto` resets the count, but does not make a later period the first one.
+            let is_later = activation.cause == Cause::Schedule
+                && self.totals.first_start.is_some()
+                && self.covering(activation.plan.start).is_some_and(|it| it.number > 0);
+            activation.is_counted =
+                !self.spec.is_unlimited() || (self.agenda.started == 0 && !is_later);
             self.agenda.started = self.agenda.started.saturating_add(1);
             self.totals.first_start.get_or_insert(activation.began);
         }

@@ -119,6 +119,15 @@ impl Model<'_> {
                 Harm::Pauses => &mut pauses,
                 _ => &mut kills,
             };
+            // A kill that has lost its `for` is left to the runtime, and `rules on` replaces it.
+            let has_lost_length = |it: &Rule| {
+                it.spec.action() == Some(job.action)
+                    && (it.was_edited && it.was_switched && !it.spec.has("for"))
+            };
+            let is_further = *count > 0 && !job.undo && job.keeps_down;
+            if is_further && self.rules.iter().any(has_lost_length) {
+                return;
+            }
             *count += if job.undo { -1 } else { 1 };
             let is_suspending = self.suspensions().any(|span| span.has(job.ordered));
             let expected = match (kills, pauses) {

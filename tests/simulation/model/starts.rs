@@ -50,7 +50,7 @@ impl Model<'_> {
                     && self.rules[r]
                         .activations
                         .iter()
-                        .all(|it| spec.is_triggered() && it.jobs.is_empty())),
+                        .all(|it| it.is_by_switch || (spec.is_triggered() && it.jobs.is_empty()))),
             ..Activation::default()
         };
         if !spec.is_plain() {

@@ -216,8 +216,11 @@ impl Model<'_> {
         // A fault may last for what is left, or for its whole length.
         let in_force = self.quiet_after(when.hi, |job| Some(job.action) == spec.action());
         let more = if spec.fault.is_some() { in_force - planned.lo } else { 0 };
+        let is_first = self.rules[r].former_activations == 0
+            && (self.rules[r].activations.iter().all(|it| it.is_by_switch)
+                || spec.schedule(0).next().is_some_and(|it| it.lo == planned.lo));
         let (end, is_counted) =
-            (Span::at(planned.hi).or_later(more + self.margin), spec.is_finite());
+            (Span::at(planned.hi).or_later(more + self.margin), spec.is_finite() || is_first);
         let it =
             Activation { due, planned_end, start, end, length, roles, ..Activation::default() };
         self.start(r, Activation { is_counted, ..it });
