@@ -13,7 +13,7 @@ use super::runs::{Ended, Runs};
 use super::space::{Plan, Space};
 use super::state::{State, whole_line};
 use super::symptom::violated;
-use super::{default_disk, episodes, page, pairs, survey};
+use super::{episodes, page, pairs, required_disk, survey};
 use confirm::Suspicions;
 use fastrand::Rng;
 use raftq_common::clock::{now, since};
@@ -466,7 +466,7 @@ fn plan_on_default_disk(space: &Space, state: &mut State, plan: &Plan) -> Vec<Pl
     if !space.chooses_disk() || state.is_in_memory {
         return Vec::new();
     }
-    let repetitions = default_disk::repetitions(&state.found, state.count(), plan);
+    let repetitions = required_disk::repetitions(&state.found, state.count(), plan);
     state.planned.extend(repetitions.clone());
     repetitions
 }

@@ -10,7 +10,7 @@ use crate::situations::{self, Observations};
 use crate::space::Plan;
 use crate::state::{HELD, SUSPECTED, State, TRACED, whole_line};
 use crate::symptom::{is_about_time, violated};
-use crate::{default_disk, doubts, survey, yaml};
+use crate::{doubts, required_disk, survey, yaml};
 use raftq_common::Error;
 use raftq_results::facts::Fact;
 use raftq_results::gap::Missing;
@@ -142,7 +142,7 @@ fn judge(
         (Some(why), _) | (None, Reached::Nothing(why)) => Counted::new("undecided", Some(why)),
         (None, Reached::Traces) => Counted::new(TRACED, None),
         (None, Reached::Pairs | Reached::NonePlanned) => {
-            default_disk::count_held(&mut state.found, plan);
+            required_disk::count_held(&mut state.found, plan);
             Counted::new(HELD, None)
         }
     }

@@ -1,8 +1,8 @@
 //! The result of a hunt, as it is printed.
 
 use super::{State, TRACED, whole_line};
-use crate::default_disk;
 use crate::finds::{self, ViolatingRun};
+use crate::required_disk;
 use crate::runs::first_line;
 use raftq_report::headline;
 use raftq_results::commands::privileged;
@@ -110,7 +110,7 @@ impl State {
         if all.iter().all(|found| found.run() <= self.earlier) {
             add("earlier", "found before the hunt was resumed");
         }
-        add("disk", &default_disk::text(all).filter(|_| !self.is_in_memory).unwrap_or_default());
+        add("disk", &required_disk::text(all).filter(|_| !self.is_in_memory).unwrap_or_default());
         add("report", &format!("{at}/report.html"));
         let retested = out.join(format!("{}-again/report.html", all[0].run()));
         if retested.exists() {
