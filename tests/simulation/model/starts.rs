@@ -126,15 +126,22 @@ impl Model<'_> {
     /// Delays a start until a leader is known, if the rule needs one.
     pub(super) fn bind(&self, r: usize, mut start: Span) -> (Span, Roles) {
         if self.rules[r].spec.has_roles() {
-            let elected = |after: Ms| {
-                let mut all = self.history.leaders.iter();
-                all.find(|it| it.0 >= after && it.1.is_some()).map_or(NEVER, |it| it.0)
+            // The first one that lasts at least so long.
+            let elected = |after: Ms, lasts: Ms| {
+                let all = &self.history.leaders;
+                let is_ended = |i: usize| {
+                    all.get(i + 1).is_some_and(|it| it.1.is_none() && it.0 < all[i].0 + lasts)
+                };
+                let is_meant = |i: &usize| all[*i].0 >= after && all[*i].1.is_some();
+                (0..all.len()).filter(is_meant).find(|i| !is_ended(*i)).map_or(NEVER, |i| all[i].0)
             };
             if self.leaders(Span::at(start.lo)).1 == Truth::Yes {
-                start.lo = elected(start.lo);
+                start.lo = elected(start.lo, 0);
             }
             if self.leaders(Span::at(start.hi)).1 != Truth::No {
-                start.hi = start.hi.max(elected(start.hi - self.margin) + self.margin).min(NEVER);
+                // raftq may hear of a leader's end together with its election.
+                let known = elected(start.hi - self.margin, self.margin) + self.margin;
+                start.hi = start.hi.max(known).min(NEVER);
             }
         }
         (start, Roles { leader: self.leaders(start).0, ..Roles::default() })

@@ -211,6 +211,7 @@ impl Engine {
     }
 
     fn activate(&mut self, t: Nanos, since: Nanos, event: Event, meant: ResolvedSides, by: LinkId) {
+        self.plan.fix_groups(t);
         for i in 0..self.plan.eventful.len() {
             let rule = self.plan.eventful[i];
             let (table, layout) = (&self.plan.table, &mut self.plan.layout);

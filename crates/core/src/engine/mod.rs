@@ -12,6 +12,7 @@
 //! held.rs       packets held until they are due;  silence.rs  nodes whose packets are dropped
 //! holds.rs      packets that rules hold;  heal.rs  cuts that end with resets
 //! leadership.rs effects of decoded messages on rules;  rare_state.rs  state that few rules need
+//! groups.rs     random groups keep their nodes from one event to the next
 //! stalls.rs     connections that were stalled or reset;  late.rs  those reset for their sender
 //! lost.rs       data that is lost when a node is killed
 //! breakpoint.rs packets that wait for the rules of the next step
@@ -38,6 +39,7 @@ mod count;
 pub mod counters;
 mod divert;
 pub mod flows;
+mod groups;
 mod heal;
 pub mod held;
 mod holds;

@@ -5,8 +5,8 @@ use super::Facts;
 use crate::observe::{self, Leaders};
 use crate::packet::{LinkId, NodeId};
 use crate::rules::table::{
-    Action, Bounds, Hold, Masks, MessageFilter, NodeBits, On, OpenSides, PacketConditions,
-    ResolvedSides, Role, Rule, Until, Window,
+    Action, Bounds, Hold, Masks, MessageFilter, NodeBits, On, OpenSides, OpenWord,
+    PacketConditions, ResolvedSides, Role, Rule, Until, Window,
 };
 use crate::time::Nanos;
 use crate::wire::Message;
@@ -178,6 +178,16 @@ impl Special {
             self.masks = sides.masks(&meant, all);
             self.nodes = sides.node.bits(&meant, all);
         }
+    }
+
+    /// A group of random followers that it has picked until `t`, and the nodes of that.
+    pub(super) fn picked_group(&self, t: Nanos) -> Option<(OpenWord, NodeBits)> {
+        let (sides, meant) = (self.sides.as_ref()?, self.planned.filter(|it| it.start <= t)?.meant);
+        let (set, group) = [&sides.from, &sides.to, &sides.node]
+            .into_iter()
+            .find_map(|set| Some((set, *set.words.iter().find(|it| it.is_group())?)))?;
+        let all = all_nodes(self.all) & !set.clients;
+        Some((group, group.word.bits(meant.leader?, group.pick?, all, meant.learners)?))
     }
 
     /// Records another leader.

@@ -123,7 +123,27 @@ impl RoleWord {
     }
 }
 
+impl OpenWord {
+    /// Whether it stands for a group of random followers.
+    pub(crate) fn is_group(self) -> bool {
+        matches!(self.word, RoleWord::RandomFollowers(_)) && self.pick.is_some()
+    }
+}
+
 impl OpenSet {
+    /// Replaces a group of random followers by its nodes, and lets the others avoid those.
+    pub(crate) fn fix_group(&mut self, group: OpenWord, nodes: Bits) {
+        let identity = |it: OpenWord| (it.word, it.pick.map(|pick| Pick { taken: 0, ..pick }));
+        self.words.retain_mut(|open| {
+            let (is_group, is_meant) = (open.is_group(), identity(*open) == identity(group));
+            self.named |= if is_meant { nodes } else { 0 };
+            if let Some(pick) = open.pick.as_mut().filter(|_| is_group) {
+                pick.taken |= nodes;
+            }
+            !is_meant
+        });
+    }
+
     /// The nodes of the set, without `rest`. If the leader is unknown, words that depend on it mean
     /// no nodes.
     #[must_use]

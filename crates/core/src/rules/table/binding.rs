@@ -3,7 +3,7 @@
 
 use super::{Action, Fault, NodeBits, OpenWord, RandomGroup, RandomGroups, Rule, Table};
 use crate::packet::{LinkId, NodeId};
-use crate::rules::model::raft_conditions::{OpenSet, OpenSides, Pick, ResolvedSides, RoleWord};
+use crate::rules::model::raft_conditions::{OpenSet, OpenSides, Pick, ResolvedSides};
 use raftq_common::number::to_u16;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -84,8 +84,8 @@ impl Draws {
 }
 
 /// The group of random followers that a word comes from.
-fn group_of(&OpenWord { word, pick }: &OpenWord) -> Option<RandomGroup> {
-    matches!(word, RoleWord::RandomFollowers(_)).then_some(RandomGroup { word, pick: pick? })
+fn group_of(open: &OpenWord) -> Option<RandomGroup> {
+    open.is_group().then_some(RandomGroup { word: open.word, pick: open.pick? })
 }
 
 fn all(nodes: usize) -> NodeBits {
