@@ -58,6 +58,8 @@ pub struct Circumstances {
     pub printed: usize,
     /// The gaps that the main thread noticed.
     pub gaps: Vec<Gap>,
+    /// The rules that have triggered no fault. A packet after the end may still be in the counters.
+    pub untriggered: Vec<String>,
     /// When counters of missed packets grew.
     pub growth: Growth,
     /// What sockets have shown of peer ports without packets.
@@ -88,6 +90,7 @@ impl Circumstances {
             warnings: attached.warnings.clone(),
             printed: 0,
             gaps: Vec::new(),
+            untriggered: Vec::new(),
             growth: Growth::default(),
             sockets: PeerSockets::default(),
             attached_s: (Nanos::ZERO.seconds_since(attached.lead), seconds),
@@ -177,7 +180,7 @@ pub fn of(mut run: Circumstances, detached: &Detached) -> Outcome {
     }
     run.warnings.extend(wire.iter().filter_map(|wire| wire.unwritten.clone()));
     let mut gaps = gaps(&run, &totals, lost, &rules, wire.as_ref(), detached);
-    let open = run.unseen_nodes().into_iter().chain(idle_rules(&rules, run.seconds));
+    let open = run.unseen_nodes().into_iter().chain(idle_rules(&rules, &run));
     gaps.extend(open.inspect(|gap| run.warnings.push(gap.cause.clone())));
     let record = RunRecord { gaps, ..RunRecord::default() };
     let decided = record.decide_session();
@@ -345,14 +348,18 @@ fn leaky(rule: &RuleOutcome) -> Option<String> {
         .then(|| format!("the cut `{name}` leaked: {leaked} packets of unknown senders passed it"))
 }
 
-/// A gap for each rule that had to act in so many seconds, and did not.
-pub(crate) fn idle_rules(rules: &[RuleOutcome], seconds: f64) -> Vec<Gap> {
+/// A gap for each rule that had to act, and did not.
+fn idle_rules(rules: &[RuleOutcome], run: &Circumstances) -> Vec<Gap> {
     let declared = |rule: &RuleOutcome| Declared::Rule(rule.name.clone());
     let mut all: Obligations = rules.iter().filter(|rule| !rule.optional).map(declared).collect();
     for rule in rules {
         all.observe(&declared(rule), rule.has_acted());
     }
-    all.into_gaps((0.0, seconds))
+    for name in &run.untriggered {
+        let why = format!("rule `{name}` matched only after the end, and never started its fault");
+        all.observe(&Declared::Rule(name.clone()), Err(why));
+    }
+    all.into_gaps((0.0, run.seconds))
 }
 
 /// What is missing in the packet capture. It does not affect the verdict.

@@ -44,6 +44,7 @@ fn outcome(more: &str, change: impl FnOnce(&mut Circumstances, &mut Detached)) -
         seconds: 1.0,
         warnings: Vec::new(),
         printed: 0,
+        untriggered: Vec::new(),
         gaps: Vec::new(),
         growth: Growth::default(),
         sockets: PeerSockets::default(),

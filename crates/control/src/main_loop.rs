@@ -385,6 +385,7 @@ impl<'a> Control<'a> {
         let mut circumstances = Circumstances::of(&cx.attached, t.as_secs_f64());
         checks.add_to(&mut circumstances);
         cx.add_to(&mut circumstances);
+        circumstances.untriggered = rules.controller.untriggered();
         circumstances.interrupted = is_interrupted;
         circumstances.broken = ending == Ending::Broken;
         let healing = rules.controller.healing();

@@ -29,6 +29,16 @@ impl Controller {
         gaps
     }
 
+    /// The rules that still wait for their first packet. [`Self::gaps`] leaves them to the result.
+    #[must_use]
+    pub fn untriggered(&self) -> Vec<String> {
+        let waits = |it: &&Record| {
+            let is_idle = !it.totals.has_acted && it.totals.counts.acted == 0;
+            it.spec.is_triggered() && !it.spec.is_of_step && is_idle
+        };
+        self.records.visible().filter(waits).map(|it| it.name().to_owned()).collect()
+    }
+
     /// The first way in which a rule has fallen short of its file.
     fn gap_of(&self, record: &Record) -> Option<Gap> {
         let by_activation = || record.closed.iter().find_map(|it| self.gap_in(record, it));
