@@ -133,7 +133,7 @@ impl fmt::Display for History {
             replies.map(|it| (it.at, format!("reply: {}", if it.is_ok { "ok" } else { &it.text }))),
         );
         lines.sort_by_key(|line| line.0);
-        lines.truncate(30);
+        lines.truncate(80);
         lines.extend(self.gaps.iter().map(|gap| (self.end, format!("gap: {}", gap.cause))));
         lines.push((self.end, format!("exit code {}", self.exit_code)));
         lines.iter().try_for_each(|(at, line)| writeln!(f, "# {at:6} {}", line.replace('\n', "")))

@@ -6,7 +6,9 @@ use raftq_common::time::Nanos;
 use raftq_controller::Leader;
 use raftq_controller::job::Job;
 use raftq_core::packet::NodeId;
-use raftq_core::rules::table::ProcessAction::{Defragment, Pause, Resume, Start, Transfer};
+use raftq_core::rules::table::ProcessAction::{
+    Compact, Defragment, Pause, Resume, Start, Transfer,
+};
 
 /// After this time, all fresh reports of nodes are newer than a message.
 const REPORTED_WITHIN: Nanos = Nanos::from_secs(2);
@@ -28,10 +30,11 @@ impl Leadership {
 
     /// A node whose process this job has ended does not lead any more.
     pub(super) fn job_done(&mut self, job: &Job) {
-        let goes_on = matches!(job.action, Pause | Resume | Start | Transfer | Defragment)
-            || job.undo
-            || job.via.is_some()
-            || job.action.impairs_host();
+        let goes_on =
+            matches!(job.action, Pause | Resume | Start | Transfer | Compact | Defragment)
+                || job.undo
+                || job.via.is_some()
+                || job.action.impairs_host();
         self.seen.take_if(|leader| leader.node == NodeId::at(job.node) && !goes_on);
     }
 

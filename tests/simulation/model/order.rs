@@ -44,9 +44,10 @@ impl Model<'_> {
         let is_isolated = !job.undo && ISOLATING.contains(&job.action);
         for earlier in self.steps.fresh.clone() {
             let rule = &self.rules[earlier];
+            let is_meant = |name: &String| name.split(", round ").next() == Some(&rule.spec.name);
             let is_overtaken = match rule.spec.fault {
                 Some(_) => rule.last_jobs().iter().any(|it| *it > index),
-                None => !is_isolated && !job.active_rules.contains(&rule.spec.name),
+                None => !is_isolated && !job.active_rules.iter().any(is_meant),
             };
             if is_overtaken && rule.is_open() {
                 let what = format!("has `{job}` before `{}` is in force", rule.spec.name);

@@ -56,6 +56,14 @@ impl Model<'_> {
         if !spec.is_plain() {
             let start = self.delayed(r, t);
             (it.start, it.roles) = self.bind(r, start.unwrap_or_default());
+            // After its wait for a leader, it may wait for an undo that is under way.
+            if it.start.hi < NEVER && start.is_some_and(|start| start.hi < it.start.hi) {
+                let later = self.quiet_after(it.start.hi, |job| job.undo);
+                if later > it.start.hi {
+                    (it.start, it.roles) =
+                        self.bind(r, Span::new(it.start.lo, later + self.margin));
+                }
+            }
             let next = spec.next_start(t + 1).map_or(spec.until(), |next| next.lo);
             let overlaps = next < NEVER && it.start.hi + self.margin >= next;
             let is_asleep = self.suspensions().any(|it| it.has(t));
