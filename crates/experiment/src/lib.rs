@@ -10,6 +10,7 @@ mod attaching;
 mod catch_up;
 mod data_loss;
 mod description;
+mod disk_use;
 mod episodes;
 mod failovers;
 mod fast_clocks;
@@ -303,6 +304,7 @@ impl RunState<'_> {
             self.start_cluster(&cluster, &attachment.attached, &recorder, keys.as_mut())?;
         let (mut sampler, logs) = run.observe_nodes(&cluster, &attachment.table, &recorder)?;
         let sessions = self.sessions(&cluster);
+        disk_use::begin(&cluster)?;
         let marker = data_loss::Marker::write(&cluster, &sessions)?;
         let spread = fleet.as_ref().and_then(|fleet| fleet.sessions(&cluster));
         let (loads, probe, episodes) =
@@ -349,16 +351,14 @@ impl RunState<'_> {
         let within = run.scenario.available_within.map(|limit| limit.0);
         let starved = |from, to| undisturbed.within(from, to).starved_ns;
         findings.availability = probe.finish((warming, from), within, starved);
-        self.inspect_nodes(
-            &cluster,
-            &sessions,
-            &ended,
-            (cuts.within(Nanos(to - from)), known),
-            &mut findings,
-        )?;
+        let cut_for = cuts.within(Nanos(to - from));
+        self.inspect_nodes(&cluster, &sessions, &ended, (cut_for, known), &mut findings)?;
         let missing = self.await_members(&findings, optional);
         let failovers = self.failovers(failovers, &findings);
         findings.lost = lost();
+        if findings.lost.is_none() {
+            findings.unused_disks = disk_use::end(&cluster)?;
+        }
         findings.notes = notes::of(&cluster, !run.scenario.loads.is_empty(), leader.is_ambiguous);
         (findings.missed_leader, findings.several_leaders) = (leader.missed, leader.several);
         findings.reported = sampler.finish().map(|all| verdict::on_run_clock(all, epoch.into()));

@@ -5,6 +5,7 @@ use crate::command::Commands;
 use crate::disk::Disk;
 use crate::exposure::Exposure;
 use crate::pressure::Pressure;
+use raftq_common::disk_report::DiskReport;
 use raftq_common::error::{Context, Error, Result};
 use raftq_common::host_fault::{Damage, IoFault, Script, Skew};
 use raftq_core::rules::host_faults::{
@@ -63,6 +64,10 @@ impl Helper {
             Request::CheckFrozen => return self.pause(self.pressure.is_paused),
             Request::Thaw => return self.pause(false),
             Request::Sync => self.disk()?.sync().context(|| "syncing its disk".into())?,
+            Request::CountChanges => {
+                let count = self.disk()?.take_changes().map(DiskReport::Affected);
+                return Ok(count.map_or(Observed::DONE, Observed::Disk));
+            }
         }
         Ok(Observed::DONE)
     }
@@ -130,8 +135,8 @@ impl Helper {
 }
 
 impl NodeHost for Helper {
-    fn lose_power(&mut self, torn: Option<u64>) -> Result<Remark> {
-        self.disk()?.lose_power(torn)
+    fn lose_power(&mut self, torn: Option<u64>, journal_commit: bool) -> Result<Remark> {
+        self.disk()?.lose_power(torn, journal_commit)
     }
 
     fn why_no_layer(&mut self) -> Result<Option<&'static str>> {
@@ -148,7 +153,10 @@ impl NodeHost for Helper {
 
     fn heal_io(&mut self, rule: &str) -> Result<Observed> {
         Ok(match self.disk()?.faults.end(rule) {
-            None => Observed::Missed("no operation of the disk matched".into()),
+            None => Observed::Missed(
+                "no operation of the disk matched, or was hit by `chance`; `disk: trace` lists them"
+                    .into(),
+            ),
             Some(report) => Observed::Disk(report),
         })
     }

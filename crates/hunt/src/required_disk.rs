@@ -4,7 +4,7 @@
 use crate::finds::{self, ViolatingRun};
 use crate::space::Plan;
 use raftq_common::host_fault::FileSystem;
-use serde_json::json;
+use serde_json::{Value, json};
 
 /// How often the run of a find is repeated.
 const REPETITIONS: usize = 3;
@@ -17,7 +17,27 @@ pub(super) fn repetitions(found: &[ViolatingRun], number: u64, plan: &Plan) -> V
     };
     let mut repetition = Plan { repeats: Some(first.name.clone()), ..plan.clone() };
     repetition.scenario["cluster"]["disk"] = json!(FileSystem::Ext4Defaults);
-    vec![repetition; REPETITIONS]
+    // The strict disk may have saved what ext4 saves only with the timer of its journal.
+    let mut committed = repetition.clone();
+    commit_journal(&mut committed.scenario);
+    std::iter::once(repetition).chain(vec![committed; REPETITIONS - 1]).collect()
+}
+
+/// Lets a commit of the journal precede each power failure in a part of a scenario.
+fn commit_journal(part: &mut Value) {
+    match part {
+        Value::Array(all) => all.iter_mut().for_each(commit_journal),
+        Value::Object(keys) => match keys.get_mut("do") {
+            Some(action) if *action == "power_failure" => {
+                *action = json!({ "power_failure": { "journal_commit": true } });
+            }
+            Some(action) if action["power_failure"].is_object() => {
+                action["power_failure"]["journal_commit"] = true.into();
+            }
+            _ => keys.values_mut().for_each(commit_journal),
+        },
+        _ => {}
+    }
 }
 
 /// Counts a run that has held, if it is such a repetition.
@@ -40,7 +60,13 @@ pub(super) fn text(all: &[&ViolatingRun]) -> Option<String> {
         )
     } else {
         let seen = if is_strict { "the strict disk" } else { "the disk of its scenario" };
-        format!("seen on {seen}; try `disk: ext4_defaults`, on which {held} repetitions have held")
+        let tried = match held {
+            0 => "no run has been judged there yet".into(),
+            _ => {
+                format!("only {held} of {REPETITIONS} repetitions have been judged there, and held")
+            }
+        };
+        format!("seen on {seen}; try `disk: ext4_defaults`: {tried}")
     })
 }
 
@@ -66,6 +92,16 @@ mod tests {
         assert!(all.len() == REPETITIONS && all.iter().all(Plan::has_default_disk));
         assert_eq!(repetitions(&found, 2, &plan), []);
         assert_eq!(repetitions(&[run(1, false)], 1, &plan), []);
+    }
+
+    #[test]
+    fn the_repetitions_cut_the_power_with_and_without_a_commit_of_the_journal() {
+        let actions = [json!("power_failure"), json!({ "power_failure": { "torn": true } })];
+        let steps = actions.map(|action| json!({ "do": action }));
+        let plan = Plan { scenario: json!({ "cluster": {}, "steps": steps }), ..Plan::default() };
+        let commits = |it: &Plan| it.scenario.to_string().matches("journal_commit").count();
+        let all = repetitions(&[run(1, true)], 1, &plan);
+        assert_eq!(all.iter().map(commits).collect::<Vec<_>>(), [0, 2, 2]);
     }
 
     #[test]

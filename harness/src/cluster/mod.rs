@@ -414,6 +414,12 @@ impl Cluster {
         self.node(i).end(rule, &joining)
     }
 
+    /// How often node `i` has changed its disk from the last call until a power failure, if one
+    /// came. Fails if the helper that serves the disk has ended.
+    pub fn count_changes(&self, i: usize) -> Result<Option<u64>> {
+        self.node(i).count_changes()
+    }
+
     /// Fails if a wait of node `i` was left uncorrected after its clock faults had ended.
     pub fn check_clocks(&self, i: usize) -> Result<()> {
         self.node(i).check_clocks()

@@ -219,6 +219,17 @@ impl Node {
         Ok(())
     }
 
+    /// How often it has changed its disk from the last call until a power failure, if one came.
+    pub(super) fn count_changes(&mut self) -> Result<Option<u64>> {
+        if self.adapter.disk().is_none() {
+            return Ok(None);
+        }
+        Ok(match self.machine.act(&NodeAction::CountChanges)? {
+            Observed::Disk(DiskReport::Affected(count)) => Some(count),
+            _ => None,
+        })
+    }
+
     /// Begins a fault of its host.
     pub(super) fn inject(&mut self, activation: &Activation) -> Result<Option<String>> {
         let Activation { rule, fault, .. } = activation;

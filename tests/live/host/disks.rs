@@ -3,6 +3,7 @@
 use super::{Dialogue, Host, request};
 use raftq_common::clock::{pause, wait_for};
 use raftq_common::host_fault::{DiskPlan, FileSystem};
+use raftq_core::rules::host_faults::power_failure::PowerFailure;
 use raftq_core::rules::host_faults::{Activation, HostFault, Request};
 use raftq_testkit::network::{LIMIT, RAFTQ, STEP};
 use raftq_testkit::shutdown::state;
@@ -240,10 +241,7 @@ fn a_disk_needs_no_files_for_loop_devices_and_no_fuse() {
     let mut helper = Dialogue::start(&mut command);
     let plan = DiskPlan { kind: FileSystem::Own, layer: true, sync_after_start: false };
     request(&mut helper, &Request::Format(directory.path().join("data"), plan)).expect("a disk");
-    let fault =
-        HostFault::PowerFailure(raftq_core::rules::host_faults::power_failure::PowerFailure {
-            torn: false,
-        });
+    let fault = HostFault::PowerFailure(PowerFailure::default());
     let power = Activation { rule: "it".into(), fault, seed: 1, optional: false };
     let why = request(&mut helper, &Request::Inject(power.clone())).expect_err("it acts in part");
     assert!(why.contains("only the page cache was lost") && why.contains("FUSE"), "{why}");

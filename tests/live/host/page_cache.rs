@@ -149,6 +149,20 @@ fn only_a_default_ext4_writes_a_file_that_replaces_another() {
 }
 
 #[test]
+fn a_commit_of_the_journal_saves_the_size_of_a_failed_sync_without_its_data() {
+    for (commits, kept) in [(false, "o"), (true, "o\0")] {
+        let plan =
+            DiskPlan { kind: FileSystem::Ext4Defaults, layer: true, sync_after_start: false };
+        let mut host = Host::new(Some(plan));
+        host.node.ask("append('log', b'o')");
+        host.begin_as("error", "{ disk: { error: sync } }");
+        assert_eq!(host.node.ask("append('log', b'n')"), "EIO");
+        host.restart(Some(&format!("{{ power_failure: {{ journal_commit: {commits} }} }}")));
+        assert_eq!(host.node.ask("read('log').decode()"), kept);
+    }
+}
+
+#[test]
 fn a_power_failure_names_an_earlier_sync_of_the_host() {
     let mut host = with_log(1);
     // That is what the layer notices of `sync`.

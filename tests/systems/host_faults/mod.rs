@@ -6,6 +6,7 @@ mod jvm;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use raftq_common::clock::wait_for;
+use raftq_harness::owner::Scratch;
 use raftq_testkit::experiment::{Ran, clean, run, run_text, start_text};
 use raftq_testkit::fleet::Fleet;
 use raftq_testkit::network::{Family, LIMIT, Net, Raftq, STEP, Shape};
@@ -45,6 +46,29 @@ lasts: 3s";
     let month = |log: &str| log.split_once(r#""ts":""#).expect("a time").1[..7].to_owned();
     let again = log.split_once("raftq: start 2").expect("a restart").1;
     assert!(month(again) > month(&log), "its very first line is a year ahead: {log}");
+}
+
+#[test]
+fn a_power_failure_of_a_node_that_does_not_use_its_disk_is_undecided() {
+    let elsewhere = Scratch::new("rqunit").expect("a directory");
+    let option = format!("--node-arg=--data-dir={}", elsewhere.path().join("etcd").display());
+    let rules = "rules: [{ node: n1, do: power_failure, for: 100ms }]";
+    let ran = run_text(&scenario("adapter: etcd, nodes: 1", rules), &[&option]);
+    must_end(&ran, 2, "the power failure of n1 could lose no data");
+}
+
+#[test]
+fn a_node_is_not_blamed_for_the_loss_of_its_helper() {
+    let rules = "rules: [{ node: n1, do: { disk: { slow: 1ms } }, for: 3s }]";
+    let mut run = start_text(&scenario("adapter: embedded, nodes: 3", rules), &[]);
+    run.await_word("n1 disk done");
+    let is_helper = |pid: &u32| {
+        let words = raftq_common::process::read(*pid, "cmdline").unwrap_or_default();
+        words.contains("serve") && words.ends_with("n3\0")
+    };
+    let helper = run.processes().into_iter().find(is_helper).expect("the helper of n3");
+    kill(Pid::from_raw(helper.cast_signed()), Signal::SIGKILL).expect("it is killed");
+    must_end(&run.ends(), 5, "n3 has lost its disk");
 }
 
 #[test]

@@ -126,6 +126,8 @@ pub struct Findings {
     pub replicas: Option<Checked>,
     /// Why a fault that is aimed at the leader may have missed it.
     pub missed_leader: Option<&'static str>,
+    /// Why the power failures have tested nothing.
+    pub unused_disks: Option<String>,
     /// Why the leader that the nodes report is in doubt.
     pub several_leaders: Option<&'static str>,
     /// What helps to understand the result.
@@ -355,6 +357,8 @@ impl Recording<'_> {
         let after_faults = (found.faults_ns.1, self.end);
         gaps.extend(self.run.impossible_faults().into_gaps((0.0, network.seconds)));
         gaps.extend(found.missed_leader.map(|why| self.gap(Missing::Fault, why, found.faults_ns)));
+        let unused = found.unused_disks.iter();
+        gaps.extend(unused.map(|why| self.gap(Missing::Fault, why, found.faults_ns)));
         // Every node has run, so each has sent messages.
         let unread = network.wire.iter().filter(|wire| !wire.unread_nodes.is_empty());
         gaps.extend(unread.map(|wire| {

@@ -182,7 +182,9 @@ impl Allowed {
             },
             // Only a fault that was allowed can be in force.
             NodeAction::End(_) => return Ok(()),
-            NodeAction::Wipe | NodeAction::Sync => return self.program(),
+            NodeAction::Wipe | NodeAction::Sync | NodeAction::CountChanges => {
+                return self.program();
+            }
         })
     }
 

@@ -102,6 +102,8 @@ pub(crate) struct Disk {
     filler: Option<Arc<File>>,
     /// The rules that fill it, each with the count of operations without space at its start.
     filled_by: BTreeMap<String, u64>,
+    /// How many changes the layer had counted at the first power failure.
+    changes_before_failure: Option<u64>,
 }
 
 impl Disk {
@@ -126,6 +128,7 @@ impl Disk {
             is_new: true,
             filler: None,
             filled_by: BTreeMap::new(),
+            changes_before_failure: None,
         };
         disk.format().map(|()| disk)
     }
@@ -204,12 +207,23 @@ impl Disk {
         }
     }
 
+    /// How many changes the node has made from the last call until a power failure, if one came.
+    pub(crate) fn take_changes(&mut self) -> Option<u64> {
+        self.faults.take_changes();
+        self.changes_before_failure.take()
+    }
+
     /// Drops what was not synced, except for parts that this seed chooses. The node has ended.
-    pub(crate) fn lose_power(&mut self, torn: Option<u64>) -> Result<Option<String>> {
+    pub(crate) fn lose_power(
+        &mut self,
+        torn: Option<u64>,
+        journal_commit: bool,
+    ) -> Result<Option<String>> {
         let (root, failed) = (self.root()?, || "cutting the power".to_owned());
         let below = self.layer.as_ref().map(|layer| Arc::clone(&layer.below));
         let (mut remarks, mut writes) = (Vec::new(), Writes::default());
         if let Some(cache) = below.as_ref().map(|it| &it.cache) {
+            self.changes_before_failure.get_or_insert(self.faults.take_changes());
             cache.catch_up().context(failed)?;
             if let Some(mut names) = cache.names() {
                 remarks.extend(names.lose(&root, torn).context(failed)?);
@@ -224,11 +238,14 @@ impl Disk {
         } else if torn.is_some() {
             writes = Writes::guess(&root).context(failed)?;
         }
-        let (tearing, root) = (
+        let (mut tearing, root) = (
             torn.map(|seed| Tearing::new(seed, self.plan.kind, below.is_some())),
             File::open(&root).context(failed)?,
         );
-        if tearing.as_ref().is_some_and(|it| it.commits) {
+        if let Some(tearing) = &mut tearing {
+            tearing.commits |= journal_commit;
+        }
+        if journal_commit || tearing.as_ref().is_some_and(|it| it.commits) {
             device::commit(&root).context(failed)?;
         }
         loop_device::shut_down(&{ root }, &self.device.file).context(failed)?;

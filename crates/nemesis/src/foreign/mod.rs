@@ -229,9 +229,10 @@ impl Foreign {
                 resume(&paused, node).map(|_| Observed::Done(remark))
             }
             NodeAction::Start(_) if can_start => self.start(&site, node),
-            NodeAction::Start(_) | NodeAction::Wipe | NodeAction::Sync => {
-                Err("raftq did not start it".into())
-            }
+            NodeAction::Start(_)
+            | NodeAction::Wipe
+            | NodeAction::Sync
+            | NodeAction::CountChanges => Err("raftq did not start it".into()),
             NodeAction::Pause => {
                 match self.watchdog(&site.nodes[node]).filter(|_| !claim.is_disposable()) {
                     Some(why) => Err(format!("{why}, and --disposable is not given")),

@@ -56,7 +56,7 @@ impl Observed {
 /// #         self.0 = None;
 /// #         Ok(Observed::DONE)
 /// #     }
-/// #     fn lose_power(&mut self, _: Option<u64>) -> Result<Remark> { unreachable!() }
+/// #     fn lose_power(&mut self, _: Option<u64>, _: bool) -> Result<Remark> { unreachable!() }
 /// #     fn why_no_layer(&mut self) -> Result<Option<&'static str>> { unreachable!() }
 /// #     fn damage(&mut self, _: &Damage, _: u64) -> Result<Remark> { unreachable!() }
 /// #     fn disturb_io(&mut self, _: &str, _: &IoFault, _: u64) -> Result<()> { unreachable!() }

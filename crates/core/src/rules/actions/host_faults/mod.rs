@@ -109,7 +109,7 @@ host_faults! {
 /// What faults can do to the host of one node. The node's helper process implements it.
 pub trait NodeHost {
     /// Drops what was not synced to the disk, except for parts that `torn` chooses as a seed.
-    fn lose_power(&mut self, torn: Option<u64>) -> Result<Remark>;
+    fn lose_power(&mut self, torn: Option<u64>, journal_commit: bool) -> Result<Remark>;
 
     /// Why the disk has no FUSE layer; `None` if it has one.
     fn why_no_layer(&mut self) -> Result<Option<&'static str>>;

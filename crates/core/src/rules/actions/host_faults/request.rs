@@ -54,6 +54,9 @@ pub enum Request {
     Thaw,
     /// Write all that is on the disk through, as `sync` does.
     Sync,
+    /// Count the node's changes of its disk from now on. If the disk has lost its power since the
+    /// last such request, the response has the count until the first time.
+    CountChanges,
 }
 
 /// What a helper reports without being asked.
