@@ -172,6 +172,8 @@ impl Model<'_> {
             .fold(Truth::of(self.has_steps() && self.files.len() == 1, true), Truth::max);
         let has_no_times = is_timed.not() >= least;
         let last_start = needs.iter().fold(changed, |end, it| end.max(it.first_start));
+        // A rule that was due while raftq was stopped starts when that goes on.
+        let last_start = Span::new(last_start.lo, self.awake(last_start.hi));
         let endless = if is_experiment { last_start + Span::at(ENDLESS) } else { Span::NEVER };
         let is_added = |it: &Rule| it.origin == super::Origin::Client;
         let is_empty = rules.iter().copied().all(is_added)

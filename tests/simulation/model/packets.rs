@@ -270,7 +270,10 @@ impl Model<'_> {
             let end = activation.end.min(self.closing);
             let is_within = |when: Span| when.is_between(activation.start, end);
             let is_inside = is_within(Span::new(packet.sent, arrived).wider(self.margin));
+            // With a new leader, a rule that follows it may have left the packet's link.
+            let stays = self.selects(&rule.spec, activation, &Packet { sent: arrived, ..*packet });
             self.selects(&rule.spec, activation, packet)
+                .min(Truth::of(true, !rule.spec.follows_leader || stays == Truth::Yes))
                 .min(is_within(self.time_of(packet)))
                 .min(is_within(Span::at(arrived).wider(self.history.jitter)))
                 .min(Truth::of(true, is_certain && is_inside == Truth::Yes))

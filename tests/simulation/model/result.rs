@@ -169,6 +169,18 @@ impl Model<'_> {
             .min(Truth::of(true, rule.spec.has("for") && !rule.was_edited))
     }
 
+    /// Whether one of its faults was ordered while a `stop` was ending the same node.
+    fn meets_stop(&self, rule: &Rule) -> bool {
+        let all = &self.history.jobs;
+        let mut own = rule.activations.iter().flat_map(|it| &it.jobs).map(|job| &all[*job]);
+        own.any(|job| {
+            let mut stops = all.iter().filter(|it| it.action == "stop" && !it.undo);
+            ["kill", "crash", "power_failure"].contains(&job.action)
+                && stops
+                    .any(|it| it.node == job.node && (it.ordered..=it.done).contains(&job.ordered))
+        })
+    }
+
     fn reason(&self, r: usize) -> Reason {
         let (rule, spec) = (&self.rules[r], &self.rules[r].spec);
         if !rule.is_predictable() || (spec.fault.is_some() && self.may_confuse(r, NEVER - 1)) {
@@ -191,6 +203,7 @@ impl Model<'_> {
                 NEVER_ACTED,
             ),
             (self.is_overlapped(rule), "was ended by another fault"),
+            (Truth::of(self.meets_stop(rule), false), "has met a `stop`"),
             (self.is_crossed(rule), "was crossed by held packets"),
             (Truth::of(rule.was_edited || !is_plain, false), "was changed by a load"),
         ];

@@ -216,9 +216,12 @@ impl Model<'_> {
         // A fault may last for what is left, or for its whole length.
         let in_force = self.quiet_after(when.hi, |job| Some(job.action) == spec.action());
         let more = if spec.fault.is_some() { in_force - planned.lo } else { 0 };
-        let is_first = self.rules[r].former_activations == 0
-            && (self.rules[r].activations.iter().all(|it| it.is_by_switch)
-                || spec.schedule(0).next().is_some_and(|it| it.lo == planned.lo));
+        let rule = &self.rules[r];
+        // `auto` goes on with the first activation, whereas new times begin another one.
+        let goes_on =
+            !rule.was_edited && spec.schedule(0).next().is_some_and(|it| it.lo == planned.lo);
+        let is_first = rule.former_activations == 0
+            && (goes_on || rule.activations.iter().all(|it| it.is_by_switch));
         let (end, is_counted) =
             (Span::at(planned.hi).or_later(more + self.margin), spec.is_finite() || is_first);
         let it =
