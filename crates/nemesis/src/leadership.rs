@@ -7,7 +7,7 @@ use raftq_controller::Leader;
 use raftq_controller::job::Job;
 use raftq_core::packet::NodeId;
 use raftq_core::rules::table::ProcessAction::{
-    Compact, Defragment, Pause, Resume, Start, Transfer,
+    Add, AddLearner, Compact, Defragment, Pause, Promote, Resume, Start, Transfer,
 };
 
 /// After this time, all fresh reports of nodes are newer than a message.
@@ -32,6 +32,7 @@ impl Leadership {
     pub(super) fn job_done(&mut self, job: &Job) {
         let goes_on =
             matches!(job.action, Pause | Resume | Start | Transfer | Compact | Defragment)
+                || matches!(job.action, Add | AddLearner | Promote)
                 || job.undo
                 || job.via.is_some()
                 || job.action.impairs_host();

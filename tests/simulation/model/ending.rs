@@ -223,7 +223,10 @@ impl Model<'_> {
         let at = if spec.window.by_switch() { 0 } else { ms(spec.window.at) };
         // A triggered fault starts with its packet, which may come in a later period.
         let injected = rule.activations.iter().find(|it| !it.jobs.is_empty());
-        let first = injected.or(rule.activations.first()).map_or(at, |it| it.start.hi);
+        // `auto` lets a rule start for the first time again.
+        let plain =
+            if rule.was_switched { rule.activations.last() } else { rule.activations.first() };
+        let first = injected.or(plain).map_or(at, |it| it.start.hi);
         needs.first_start = Span::new(
             if spec.is_timed() && !rule.was_edited { at } else { 0 },
             at.max(first.min(self.history.end)),

@@ -350,7 +350,9 @@ impl<'a> Model<'a> {
         let History { inputs, stops, .. } = self.history;
         let all = inputs.iter().filter(|it| matches!(it.input, Input::Suspend(_)));
         all.filter(|_| !self.script.is_fleet).map(|sent| {
-            let stop = stops.iter().find(|stop| stop.0 >= sent.at);
+            // A signal that has come during one stop causes the next.
+            let later = stops.iter().copied().filter(|stop| stop.0 >= sent.at);
+            let stop = later.reduce(|a, b| if b.0 <= a.1 + self.margin { (a.0, b.1) } else { a });
             Span::new(sent.at, stop.map_or(NEVER, |it| it.1 + self.margin))
         })
     }

@@ -282,7 +282,17 @@ impl Model<'_> {
         let each = packets.flat_map(|packet| {
             rule.activations.iter().map(move |activation| crosses(activation, packet))
         });
-        each.max().unwrap_or_default()
+        // `rules on` begins another activation without opening the partition.
+        let spans_switch = |packet: &Packet| {
+            let is_during = |t: Ms| {
+                let near = Span::at(t).wider(self.margin);
+                rule.activations.iter().any(|it| near.meets(Span::new(it.start.lo, it.end.hi)))
+            };
+            let is_late = |at: &Ms| *at > packet.sent + self.margin;
+            is_during(packet.sent) && packet.arrived.filter(is_late).is_some_and(is_during)
+        };
+        let may_span = rule.was_switched && self.history.packets.iter().any(spans_switch);
+        each.max().unwrap_or_default().max(Truth::of(may_span, false))
     }
 
     /// A `drop` or a crash that begins also drops the packets that are held.

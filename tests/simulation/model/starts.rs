@@ -284,12 +284,29 @@ impl Model<'_> {
                 rule.activations.push(Activation { end, ..former });
             }
         } else if !self.inject(r, it.clone()) {
+            self.give_up_rivals(r, it.start);
             self.blame(r, Property::MissingFault, it.start.hi, &format!("is due at {}", it.start));
             if it.start.hi < self.closing.lo {
                 self.give_up(r, it.start.hi + self.margin + 1);
             }
             let end = if self.is_instant(&spec) { it.start } else { end };
             self.rules[r].activations.push(Activation { end, ..it });
+        }
+    }
+
+    /// A trigger may have claimed the job of a rule that is due then. Neither is known any more.
+    fn give_up_rivals(&mut self, r: usize, when: Span) {
+        let (all, action) = (&self.history.jobs, self.rules[r].spec.action());
+        let is_rival = |other: &usize| {
+            let rule = &self.rules[*other];
+            let mut jobs = rule.activations.iter().flat_map(|it| &it.jobs);
+            rule.spec.is_triggered()
+                && rule.spec.action() == action
+                && jobs.any(|job| when.has(all[*job].ordered))
+        };
+        for rival in (0..self.rules.len()).filter(is_rival).collect::<Vec<_>>() {
+            self.give_up(rival, when.lo);
+            self.give_up(r, when.lo);
         }
     }
 
