@@ -150,6 +150,8 @@ class FileModel:
         used = [sector for sector in self.memory if sector in sectors]
         if is_truncation:
             self.truncated_bytes |= {self.memory[sector] for sector in used} - {0}
+        else:
+            self._write_back({page_of(sector) for sector in used})
         self._change(used, 0)
         edges = [sectors.start] if is_truncation else [sectors.start, sectors.stop]
         if is_committed and sectors:
@@ -160,6 +162,14 @@ class FileModel:
             self.saved[sector].add(0)
         if self.is_ordered and is_truncation and sectors and not is_committed:
             self.has_lost_truncation = True
+
+    def _write_back(self, pages):
+        """ext4 may write these pages before `fallocate` zeroes them."""
+        for sector in self.dirty.keys() & {sector for page in pages for sector in page}:
+            self.saved[sector] |= self.dirty[sector]
+        self.old_pages |= pages
+        for page in pages:
+            self.new_pages.pop(page, None)
 
     def _zero_tail(self, is_committed):
         if is_committed and self.size % PER_PAGE:

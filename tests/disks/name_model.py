@@ -66,8 +66,7 @@ def may_save(sync, change):
 
 
 def creates_or_moves(change, file):
-    is_move = change.how == "rename" and None in change.after.values()
-    return (change.how in ("create", "link") or is_move) and file in change.after.values()
+    return file in change.after.values()
 
 
 def with_prerequisites(events, position):

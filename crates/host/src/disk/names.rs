@@ -80,8 +80,8 @@ pub(super) struct Names {
 struct Change {
     entry: Entry,
     kind: Kind,
-    /// The inode that the entry has got.
-    inode: Option<u64>,
+    /// The inode that the entry has got, and that of the other entry of an exchange.
+    inodes: [Option<u64>; 2],
     /// What it had before.
     former: Option<(Entry, Metadata)>,
     /// The directories that a file has moved into. If their names were lost, both of its were.
@@ -166,7 +166,7 @@ impl Names {
     /// A sync of this file has failed. Its name is saved, as the journal of ext4 would, so that a
     /// power failure shows what is missing in it.
     pub(super) fn keep(&mut self, file: u64) -> io::Result<()> {
-        self.save(|_, change| change.inode == Some(file));
+        self.save(|_, change| change.inodes.contains(&Some(file)));
         commit(&self.hidden)
     }
 
@@ -245,7 +245,9 @@ impl Names {
         kind: Kind,
         former: Option<(Entry, Metadata)>,
     ) -> io::Result<()> {
-        let inode = fs::symlink_metadata(entry.path()).ok().map(|about| about.ino());
+        let inode = |it: &Entry| fs::symlink_metadata(it.path()).ok().map(|about| about.ino());
+        let other = if let Kind::ExchangedWith(other) = &kind { inode(other) } else { None };
+        let inodes = [inode(&entry), other];
         let needs = match &kind {
             Kind::MovedFrom(from) if from.key.0 != entry.key.0 => entry.parents(self.tops),
             Kind::ExchangedWith(other) => {
@@ -255,7 +257,7 @@ impl Names {
         };
         // A removal that cannot be undone is saved.
         let is_final = matches!(kind, Kind::Removed) && former.is_none();
-        self.log.push(Change { entry, kind, inode, former, needs });
+        self.log.push(Change { entry, kind, inodes, former, needs });
         if is_final {
             let last = self.log.len() - 1;
             self.save(|index, _| index == last);
@@ -284,7 +286,7 @@ impl Names {
         for (index, change) in std::mem::take(&mut self.log).into_iter().enumerate().rev() {
             if is_chosen(index, &change)
                 || change.entries().any(|it| names.contains(&it.key) || emptied.contains(&it.key.0))
-                || change.inode.is_some_and(|inode| directories.contains(&inode))
+                || change.inodes.iter().flatten().any(|inode| directories.contains(inode))
             {
                 names.extend(change.entries().map(|entry| entry.key.clone()));
                 directories.extend(change.needs.iter().copied());
