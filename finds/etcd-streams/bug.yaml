@@ -4,7 +4,7 @@
 # the partition they wait for TCP's next retransmission.
 
 about: a partition that is long enough for TCP to back off
-find: { violates: [recovers], failed: 4 of 4 }
+find: { violates: [recovers], failed: 5 of 5 }
 cluster: { adapter: "etcd:v3.7", nodes: 3 }
 load: { workload: register, clients: 3, rate: 10 }
 rules:

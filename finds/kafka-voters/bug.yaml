@@ -4,7 +4,7 @@
 # and it overlooks both. In the next partition, it leads with two of the five voters.
 
 about: a controller that has truncated its log misses the next changes of voters
-find: { violates: [majority_elects], failed: 3 of 3 }
+find: { violates: [majority_elects], failed: 5 of 5 }
 cluster: { adapter: kafka, nodes: 5, disk: ext4 }
 load:
   - { workload: set, clients: 5, keys: 1, rate: 20, sticky: true, timeout: 1s, mix: { add: 1 } }

@@ -3,7 +3,7 @@
 # As bug.yaml, but the deposed leader restarts before the last partition, and reads its log again.
 
 about: a controller that has truncated its log knows all voters after a restart
-find: { violates: [majority_elects], failed: 3 of 3 }
+find: { violates: [majority_elects], failed: 5 of 5 }
 cluster: { adapter: kafka, nodes: 5, disk: ext4 }
 load:
   - { workload: set, clients: 5, keys: 1, rate: 20, sticky: true, timeout: 1s, mix: { add: 1 } }

@@ -4,7 +4,7 @@
 # entries. The follower acknowledges those without storing them. Then the leader fails.
 
 about: a follower of Ratis acknowledges entries that it has not stored
-find: { violates: [durable], failed: 2 of 3 }
+find: { violates: [durable], failed: 4 of 5 }
 cluster: { adapter: ratis, nodes: 3, disk: ext4 }
 load: { workload: set, clients: 40, keys: 1, rate: 10, per_key: 2000, timeout: 10s }
 warm_up: 6s
