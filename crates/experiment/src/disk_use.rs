@@ -23,7 +23,8 @@ pub(super) fn end(cluster: &Cluster) -> Result<Option<String>, Error> {
     Ok(is_unused.then(|| {
         format!(
             "the power failure of {} could lose no data of the run, since none was written to the \
-             disk before it; let the nodes store their data in `{{{{ node.data }}}}`, or use `crash`",
+             disk before it; let the nodes store their data in `{{{{ node.data }}}}`, or use \
+             `crash`",
             names.join(", ")
         )
     }))
