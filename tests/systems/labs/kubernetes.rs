@@ -106,6 +106,22 @@ fn suggestions_work(lab: &Lab) {
     ));
 }
 
+/// A kubectl that lists the pods, and then fails to read one.
+fn unread_pods_need_a_flag(lab: &Lab) {
+    let script = format!(
+        "#!/bin/sh\ncase \"$*\" in */pods/etcd-1) exit 1 ;; esac\nexec {} \"$@\"\n",
+        sh("command -v kubectl")
+    );
+    let (kubectl, directory) = (lab.file("kubectl", &script), lab.directory.path().display());
+    let cut = format!(
+        "chmod +x {kubectl}
+         PATH={directory}:$PATH {RAFTQ} cut --statefulset etcd --fleet kubernetes --dry-run"
+    );
+    let said = sh(&format!("{cut} 2>&1 || echo \"exit code $?\""));
+    assert!(said.contains("cannot read default/etcd-1") && said.ends_with("code 4"), "{said}");
+    sh(&format!("{cut} --disposable"));
+}
+
 /// One pod gets a liveness probe and a hook that seems to leave, and then it is scaled away.
 fn dangers_are_named(lab: &Lab) {
     let hook = ["sh", "-c", "echo etcdctl member remove"];
@@ -156,6 +172,7 @@ fn dangers_are_named(lab: &Lab) {
 fn a_laptop_is_led_to_commands_that_work_and_warned_of_the_kubelet() {
     let lab = up();
     suggestions_work(&lab);
+    unread_pods_need_a_flag(&lab);
     dangers_are_named(&lab);
 }
 
