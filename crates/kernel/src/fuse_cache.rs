@@ -7,8 +7,9 @@
 #![expect(unsafe_code, reason = "system calls that no library offers")]
 
 use nix::errno::Errno;
+use nix::sched::{CloneFlags, unshare};
 use rustix::fs::{Advice, fadvise};
-use std::fs::File;
+use std::fs::{self, File};
 use std::io;
 use std::os::fd::{AsRawFd, FromRawFd};
 use std::os::unix::fs::FileExt;
@@ -28,15 +29,12 @@ struct Handle {
     generation: u32,
 }
 
-/// Reads the pages at these positions of a file of generation 0, which needs no name. Needs Linux
-/// 5.9. After `limit`, the error is `TimedOut`, and the reading goes on.
+/// Reads the pages at these positions of a file of generation 0, which needs no name. After
+/// `limit`, the error is `TimedOut`, and the reading goes on.
 pub fn load(mount: PathBuf, inode: u64, pages: Vec<u64>, limit: Duration) -> io::Result<()> {
     let (done, result) = crossbeam_channel::bounded(1);
     std::thread::Builder::new().spawn(move || {
-        // SAFETY: this closes only the thread's own copies, and it has no value with a descriptor.
-        let closed =
-            unsafe { libc::syscall(libc::SYS_close_range, 3, u32::MAX, libc::CLOSE_RANGE_UNSHARE) };
-        let _ = match Errno::result(closed).map_err(Into::into).and_then(|_| open(&mount, inode)) {
+        let _ = match drop_descriptors().and_then(|()| open(&mount, inode)) {
             // Closing may wait for the caller's request, so it comes last.
             Ok(file) => done.send(read(&file, &pages)),
             Err(e) => done.send(Err(e)),
@@ -50,6 +48,25 @@ pub fn load(mount: PathBuf, inode: u64, pages: Vec<u64>, limit: Duration) -> io:
 pub fn is_loader(thread: u32) -> bool {
     // SAFETY: the call takes only numbers, and the signal 0 is not sent.
     unsafe { libc::syscall(libc::SYS_tgkill, std::process::id(), thread, 0) == 0 }
+}
+
+/// Leaves a new thread, which has no value with a descriptor, only the standard streams.
+fn drop_descriptors() -> io::Result<()> {
+    // SAFETY: this closes only the thread's own copies.
+    if unsafe { libc::syscall(libc::SYS_close_range, 3, u32::MAX, libc::CLOSE_RANGE_UNSHARE) } == 0
+    {
+        return Ok(());
+    }
+    // Linux 5.8 does not have that call.
+    unshare(CloneFlags::CLONE_FILES)?;
+    let all: Vec<_> = fs::read_dir("/proc/thread-self/fd")?.collect::<io::Result<_>>()?;
+    let numbers: Vec<libc::c_int> =
+        all.into_iter().filter_map(|it| it.file_name().to_str()?.parse().ok()).collect();
+    for number in numbers.into_iter().filter(|it| *it > 2) {
+        // SAFETY: as above. That of the listing is closed already, which is only an error.
+        unsafe { libc::close(number) };
+    }
+    Ok(())
 }
 
 fn open(mount: &Path, inode: u64) -> io::Result<File> {
