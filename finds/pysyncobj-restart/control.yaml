@@ -10,5 +10,5 @@ steps:
   - { for: 200ms }
   - { node: n1, do: kill, for: 10ms }
   - { until: commit }
-rounds: 10
+rounds: 40
 checks: [durable]
