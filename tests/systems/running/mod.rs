@@ -121,6 +121,17 @@ impl User {
         raftq
     }
 
+    /// The same, until its first rule has matched. An earlier interruption gives exit code 3.
+    fn start_until_matched(&self, words: &str) -> Process {
+        let raftq = self.start_until(words, "\" active");
+        until("a packet that matches", || {
+            let (_, said) = end(self.start("rules list --json"));
+            let listed: Value = serde_json::from_str(&said).expect(&said);
+            (listed["rules"][0]["matched"].as_u64().expect(&said) > 0).then_some(())
+        });
+        raftq
+    }
+
     /// The state of a hunt that goes on with `runs` runs of this scenario.
     fn planned_hunt(&self, scenario: &Value, runs: u64) -> Value {
         let (_, said) = end(self.start("hunt etcd --attach URL --for 0s --out planned"));

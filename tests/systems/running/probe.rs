@@ -121,9 +121,9 @@ fn a_limit_that_has_passed_ends_a_cut() {
 #[test]
 fn an_interrupted_cut_does_not_keep_the_limit() {
     let user = User::new(&[]);
-    let raftq =
-        user.start("cut n1 --for 1h --adapter etcd --attach URL --probe true --max-downtime 1m");
-    until("the cut", || raftq.stdout().contains("active").then_some(()));
+    let raftq = user.start_until_matched(
+        "cut n1 --for 1h --adapter etcd --attach URL --probe true --max-downtime 1m",
+    );
     raftq.signal(Signal::SIGINT).expect("it runs");
     let (code, said) = end(raftq);
     assert!(code == Some(2) && said.contains("but raftq was interrupted"), "{said}");

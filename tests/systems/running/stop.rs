@@ -184,7 +184,7 @@ fn an_alarm_just_before_the_end_is_reported() {
     let user = User::new(&[]);
     let rule = json!({ "name": "slow", "do": { "delay": "1ms" } });
     user.write("r.yaml", &json!({ "require_steady_state": true, "rules": [rule] }));
-    let raftq = user.start_until(&format!("--rules r.yaml {ATTACH}"), "\"slow\" active");
+    let raftq = user.start_until_matched(&format!("--rules r.yaml {ATTACH}"));
     user.raise_alarm();
     raftq.signal(Signal::SIGINT).expect("it runs");
     let (code, said) = end(raftq);
