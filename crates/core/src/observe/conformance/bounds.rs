@@ -15,6 +15,7 @@ use crate::wire::change::Tag;
 use crate::wire::{Kind, Position};
 use rustc_hash::FxHashMap;
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
 /// Limit of the nodes that are followed.
@@ -55,7 +56,8 @@ pub(super) struct Node {
     pub(super) possible: Option<Promise>,
     /// That without the last request, which it may not have read yet.
     pub(super) probable: Option<Promise>,
-    /// The most that such responses can have acknowledged.
+    /// The most that such responses can have acknowledged, or that it may have committed as a
+    /// leader whose messages do not show that.
     pub(super) utmost: Option<Promise>,
     pub(super) repair: Repair,
     /// What it has shown of its log as a candidate or a leader. That need not be stored.
@@ -117,6 +119,8 @@ pub(super) struct Leader {
     /// The highest index that it has sent, and the highest that it has declared committed.
     pub(super) end: u64,
     pub(super) commit: u64,
+    /// The entries below `end` that it may have skipped in all messages, as on a broken connection.
+    pub(super) skipped: Range<u64>,
     /// Nodes that certainly have a vote. `None` while the members change.
     pub(super) voters: Option<Nodes>,
     /// The configurations in its log, if they are known.
@@ -196,6 +200,23 @@ pub(super) enum Credit {
 }
 
 impl Leader {
+    /// It sends the entries behind an index, up to `end`.
+    pub(super) fn send(&mut self, previous: u64, end: u64) {
+        let sent = self.end.max(self.elected_with.map_or(0, |last| last.index));
+        let (next, Range { start: first, end: behind }) =
+            (previous.saturating_add(1), &mut self.skipped);
+        if previous > sent {
+            (*first, *behind) = (if first < behind { *first } else { sent + 1 }, next);
+        } else if next <= *first {
+            *first = end.saturating_add(1).max(*first);
+        }
+    }
+
+    /// Whether its messages have shown all its entries up to an index.
+    fn has_sent(&self, index: u64) -> bool {
+        index <= self.end && (self.skipped.is_empty() || index < self.skipped.start)
+    }
+
     /// Itself, and the followers that may have acknowledged an index.
     pub(super) fn holders(&self, index: u64) -> Nodes {
         let followers = self.followers.iter().filter(|(_, progress)| progress.copy() >= index);
@@ -327,7 +348,7 @@ impl Cluster {
     /// Whether the log with this last entry may have one that no message has shown.
     pub(super) fn may_have_unsent(&self, mut last: Option<Position>) -> bool {
         while let Some(Position { index, term }) = last
-            && let Some(leader) = self.leader(term).filter(|leader| index <= leader.end)
+            && let Some(leader) = self.leader(term).filter(|leader| leader.has_sent(index))
         {
             last = leader.elected_with.filter(|before| before.term < term);
             if last.is_some_and(|before| leader.commit > before.index) {

@@ -115,6 +115,7 @@ pub(super) fn lead(cluster: &mut Cluster, sent: &Sent, term: u64, judge: &mut Ju
         own_from: None,
         end: 0,
         commit: 0,
+        skipped: 0..0,
         voters,
         history: None,
         half_since: None,

@@ -46,10 +46,17 @@ pub(super) fn request(
     if is_latest {
         let own = shown.filter(|at| at.term == term).map(|at| at.index);
         leader.own_from = own.chain(leader.own_from).min();
+        if let Some(end) = end {
+            leader.send(message.previous.map_or(end, |at| at.index), end);
+        }
         if let Some(index) = end.filter(|end| *end > leader.end) {
             leader.end = index;
             let (entry, seen) = (cluster.entry(term, index), Arc::clone(&sent.seen));
-            cluster.nodes.entry(sent.from).or_default().shown = Some(Promise { entry, term, seen });
+            let node = cluster.nodes.entry(sent.from).or_default();
+            node.shown = Some(Promise { entry, term, seen });
+            if message.kind == Kind::Append && message.commit.is_none() {
+                node.utmost.clone_from(&node.shown);
+            }
         }
         for index in message.member_changes.indexes() {
             let listed = entries.iter().map(|entry| entry.at).find(|at| at.index == index);

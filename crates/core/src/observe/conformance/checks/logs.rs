@@ -228,11 +228,10 @@ fn compare(
 ) -> Judgement {
     let utmost = facts.cluster.nodes.get(&facts.sent.from).and_then(|node| node.utmost.as_ref());
     let has_all = utmost.is_none_or(|utmost| !is_lost(utmost.entry, utmost));
-    // The leader of a later term has not shortened the log that this message shows.
+    // Nothing shows that a later leader has shortened the log of a request or an older response.
     let latest = facts.cluster.leaders().next_back().map(|(term, _)| term);
     let own = facts.sent.seen.message.term;
-    let is_overtaken =
-        latest > own || (latest == own && !facts.sent.seen.message.kind.is_response());
+    let is_overtaken = latest > own || !facts.sent.seen.message.kind.is_response();
     Judgement::worst(promises(facts, facts.sent.from).map(|Binding { promise, kept, doubt }| {
         let has_all = has_all && !(is_overtaken && is_lost(promise.entry, promise));
         let doubt = match (is_lost(kept, promise), is_before(promise, facts)) {
