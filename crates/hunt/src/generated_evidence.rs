@@ -49,7 +49,7 @@ fn first_true(all: &[(bool, &str)]) -> Option<String> {
 fn find_of(bug: Bug, has_evidence: bool) -> FindFile {
     let summary = Run::with(bug).summary();
     let mut find = needs::of_violation(&Symptom::all(&summary)[0], &summary, "embedded");
-    find.failed = Some((5, 5));
+    (find.failed, find.host) = (Some((5, 5)), Some(crate::this_host::id()));
     find.evidence.retain(|_| has_evidence);
     let scenario = json!({
         "cluster": { "adapter": "embedded" },

@@ -75,6 +75,7 @@ pub mod survey;
 mod survivable;
 mod symptom;
 mod target_messages;
+mod this_host;
 mod trigger;
 mod violation_rate;
 mod written_time;

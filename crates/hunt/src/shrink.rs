@@ -5,7 +5,7 @@ use super::editable_scenario::EditableScenario;
 use super::runs::{Runs, write};
 use super::symptom::Symptom;
 use super::violation_rate::{Trials, rounds_for, trials_for_fix};
-use super::{diagram, episodes, finds, jobs, needs, reductions, survey, yaml};
+use super::{diagram, episodes, finds, jobs, needs, reductions, survey, this_host, yaml};
 use raftq_common::Error;
 use raftq_common::check::CheckName;
 use raftq_common::clock::{Deadline, interrupted, now, since};
@@ -108,6 +108,7 @@ impl Shrink {
         let (scenario, adapter) =
             (yaml::load(&best.scenario.json())?, &best.scenario.cluster.adapter);
         let find = Find {
+            host: Some(this_host::id()),
             checksum: Some(needs::checksum(&scenario)),
             mix: needs::mix(&scenario, adapter),
             quorums: quirks.and_then(|quirks| quirks.quorums),

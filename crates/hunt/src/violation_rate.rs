@@ -81,6 +81,11 @@ pub(super) fn trials_for_fix((failed, of): (u64, u64)) -> u64 {
     (1..TRIALS_MAX).find(is_enough).unwrap_or(TRIALS_MAX)
 }
 
+/// What a rate counts as on another host, where a race may be lost far less often.
+pub(super) const fn elsewhere((failed, of): (u64, u64)) -> (u64, u64) {
+    (failed, 4 * of)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -112,6 +117,19 @@ mod tests {
             assert!((0..4_000).filter(|_| passes()).count() <= 32, "{rate}");
         }
         assert_eq!([(5, 5), (5, 15)].map(trials_for_fix), [5, 25]);
+    }
+
+    #[test]
+    fn a_bug_seldom_passes_for_fixed_on_a_host_with_a_quarter_of_its_rate() {
+        let mut rng = fastrand::Rng::with_seed(1);
+        for rate in [0.1, 0.3, 0.6, 1.0] {
+            let mut passes = || {
+                let of = (1..9_999).filter(|_| rng.f64() < rate).nth(4).expect("five failures");
+                (0..trials_for_fix(elsewhere((5, of)))).all(|_| rng.f64() >= rate / 4.0)
+            };
+            assert!((0..4_000).filter(|_| passes()).count() <= 32, "{rate}");
+        }
+        assert_eq!([(5, 5), (5, 15)].map(elsewhere).map(trials_for_fix), [34, 110]);
     }
 
     #[test]

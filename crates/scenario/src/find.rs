@@ -17,6 +17,7 @@ const KEYS: &[&str] = &[
     "says",
     "trigger",
     "failed",
+    "host",
     "checksum",
     "evidence",
     "variants",
@@ -49,6 +50,8 @@ pub struct Find {
     pub trigger: Vec<String>,
     /// How many trials have failed, and how many were made.
     pub failed: Option<(u64, u64)>,
+    /// Identifies the host on which that was measured.
+    pub host: Option<String>,
     /// The checksum of the scenario for which that was measured.
     pub checksum: Option<String>,
     /// The sources that have shown it. A trial needs them.
@@ -84,6 +87,7 @@ impl Find {
             "guarantees": (!self.guarantees.is_empty()).then_some(&self.guarantees),
             "quorums": self.quorums,
             "failed": self.failed.map(|(failed, of)| format!("{failed} of {of}")),
+            "host": self.host,
             "checksum": self.checksum,
         })
     }
@@ -99,6 +103,7 @@ pub(super) fn read(reader: &mut Reader<'_>, node: &Node) -> Option<Find> {
         says: reader.field(&object, "says", text),
         trigger: reader.field(&object, "trigger", texts).unwrap_or_default(),
         failed: reader.field(&object, "failed", rate),
+        host: reader.field(&object, "host", text),
         checksum: reader.field(&object, "checksum", text),
         evidence: reader.field(&object, "evidence", sources).unwrap_or_default(),
         variants: reader.field(&object, "variants", texts).unwrap_or_default(),
@@ -215,6 +220,7 @@ mod tests {
             says: Some("n3".into()),
             trigger: vec!["step 1 acted".into()],
             failed: Some((3, 5)),
+            host: Some("sha256:7be04d13".into()),
             checksum: Some("sha256:0123456789ab".into()),
             evidence: Source::ALL.into(),
             variants: vec!["small-log".into()],

@@ -117,6 +117,7 @@ fn find() -> Value {
              `STEP came` for a wait. Default: each run in which the faults act is a trial.",
         ),
         key("failed", &text, "How many trials have shown the bug, such as `3 of 5`."),
+        key("host", &text, "Where that was measured. Elsewhere a fix needs more trials."),
         key("checksum", &text, "Of the scenario that had this rate. An edited one proves no fix."),
         key(
             "evidence",

@@ -9,6 +9,7 @@ use crate::runs::{Ended, first_line};
 use crate::state::whole_line;
 use crate::stretch;
 use crate::symptom::{Symptom, is_about_time};
+use crate::this_host;
 use crate::trigger::{self, Round};
 use raftq_common::Error;
 use raftq_common::ledger::CheckVerdict;
@@ -58,7 +59,7 @@ pub(crate) enum Keep {
 impl<'f> Series<'f> {
     pub(crate) fn new(file: &'f FindFile, jobs: u64, runs: Option<u64>) -> Self {
         let stretches = file.stretched.iter().map(stretch::rounds_of).collect();
-        let tally = Tally::new(&file.find, stretches, file.unprovable.clone());
+        let tally = Tally::new(&file.find, &this_host::id(), stretches, file.unprovable.clone());
         Self { file, jobs, runs, plain: 0, stretched: Vec::new(), tally }
     }
 

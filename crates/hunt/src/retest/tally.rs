@@ -5,7 +5,7 @@ use crate::needs::has_unknown_comparison;
 use crate::state::whole_line;
 use crate::symptom::Symptom;
 use crate::trigger::{Round, absence_of};
-use crate::violation_rate::trials_for_fix;
+use crate::violation_rate::{elsewhere, trials_for_fix};
 use raftq_common::ledger::{CheckVerdict, Ledger, Outcome};
 use raftq_scenario::Find;
 use serde::Serialize;
@@ -22,6 +22,9 @@ const IDLE_MAX: u64 = 10;
 
 const UNKNOWN_COMPARISON: &str = "; the find has no `evidence`, so this assumes that the adapter \
                                   still has the `local_read`, `digest` or `members` that showed it";
+
+const OTHER_HOST: &str = "; the rate was not measured on this host, so a quarter of it is assumed: \
+                          check that `retest` says `still there` here without the fix";
 
 /// The worst comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -72,13 +75,24 @@ pub(crate) struct Tally {
     /// Whether the find may rest on a comparison of replicas that the runs no longer make.
     #[serde(skip)]
     has_unknown_comparison: bool,
+    /// Whether the rate is from another host, or from an unknown one.
+    #[serde(skip)]
+    is_from_elsewhere: bool,
 }
 
 impl Tally {
-    /// `stretches` has the rounds of each stretched scenario.
-    pub(super) fn new(find: &Find, stretches: Vec<u64>, unprovable: Option<String>) -> Self {
+    /// `stretches` has the rounds of each stretched scenario. The runs are made on `host`.
+    pub(super) fn new(
+        find: &Find,
+        host: &str,
+        stretches: Vec<u64>,
+        unprovable: Option<String>,
+    ) -> Self {
+        let is_from_elsewhere = find.host.as_deref() != Some(host);
+        let rate = if is_from_elsewhere { find.failed.map(elsewhere) } else { find.failed };
         Self {
-            needed: find.failed.map(trials_for_fix),
+            needed: rate.map(trials_for_fix),
+            is_from_elsewhere,
             stretched: Stretched::new(stretches),
             unprovable,
             has_unknown_comparison: has_unknown_comparison(find),
@@ -225,7 +239,11 @@ impl Tally {
             }
             (Verdict::Fixed, Some(needed), _) => {
                 let limit = if self.has_unknown_comparison { UNKNOWN_COMPARISON } else { "" };
-                format!("{reached}, and {needed} were needed; {}{limit}", stretched.evidence())
+                let host = if self.is_from_elsewhere { OTHER_HOST } else { "" };
+                format!(
+                    "{reached}, and {needed} were needed; {}{limit}{host}",
+                    stretched.evidence()
+                )
             }
             (.., Some(why)) => format!("{reached}, but {why}"),
             _ if *passed == 0 && *runs > 0 => format!("no trial in {runs} runs: {obstacle}"),
@@ -254,10 +272,16 @@ mod tests {
     use super::*;
     use raftq_common::ledger::Source;
 
+    const HOST: &str = "here";
+
+    fn measured_here(failed: Option<(u64, u64)>) -> Find {
+        Find { failed, host: Some(HOST.into()), ..Find::default() }
+    }
+
     /// Runs of three rounds, of which so many have the trigger, until no more are asked for.
     fn after(failed: Option<(u64, u64)>, reached: usize) -> (Verdict, u64) {
         let trigger = ["cut acted".to_owned()];
-        let mut tally = Tally::new(&Find { failed, ..Find::default() }, vec![], None);
+        let mut tally = Tally::new(&measured_here(failed), HOST, vec![], None);
         let mut rounds = vec![Round::from(trigger.clone()); reached];
         rounds.resize(3, Round::new());
         while tally.runs_left() > 0 {
@@ -270,9 +294,9 @@ mod tests {
     fn a_fix_of_replicas_says_if_it_is_unknown_which_comparison_showed_the_bug() {
         let reason = |evidence: &[Source]| {
             let violates = vec!["replicas".into()];
-            let (failed, evidence) = (Some((5, 5)), evidence.to_vec());
-            let mut tally =
-                Tally::new(&Find { violates, failed, evidence, ..Find::default() }, vec![], None);
+            let find =
+                Find { violates, evidence: evidence.to_vec(), ..measured_here(Some((5, 5))) };
+            let mut tally = Tally::new(&find, HOST, vec![], None);
             (0..RUNS_MIN).for_each(|_| tally.pass(None, &[], &[Round::new()]));
             assert_eq!(tally.verdict(), Verdict::Fixed);
             tally.reason()
@@ -282,8 +306,21 @@ mod tests {
     }
 
     #[test]
+    fn a_rate_from_another_or_an_unknown_host_needs_more_trials() {
+        for host in [None, Some("there".into())] {
+            let find = Find { host, ..measured_here(Some((5, 5))) };
+            let mut tally = Tally::new(&find, HOST, vec![], None);
+            while tally.runs_left() > 0 {
+                tally.pass(None, &[], &[Round::new()]);
+            }
+            assert_eq!((tally.verdict(), tally.runs), (Verdict::Fixed, 34));
+            assert!(tally.reason().ends_with(OTHER_HOST));
+        }
+    }
+
+    #[test]
     fn runs_that_hang_in_place_of_failing_prove_no_fix() {
-        let mut tally = Tally::new(&Find { failed: Some((5, 5)), ..Find::default() }, vec![], None);
+        let mut tally = Tally::new(&measured_here(Some((5, 5))), HOST, vec![], None);
         while tally.runs_left() > 0 {
             tally.pass(None, &[], &[Round::new()]);
             tally.miss(None, "it hung".into());
@@ -295,8 +332,7 @@ mod tests {
     fn longer_faults_without_the_trigger_prove_no_fix() {
         let trigger = ["cut acted".to_owned()];
         let trial = [Round::from(trigger.clone())];
-        let mut tally =
-            Tally::new(&Find { failed: Some((5, 5)), ..Find::default() }, vec![1], None);
+        let mut tally = Tally::new(&measured_here(Some((5, 5))), HOST, vec![1], None);
         (0..5).for_each(|_| tally.pass(None, &trigger, &trial));
         (0..7).for_each(|_| tally.pass(Some(0), &trigger, &trial));
         while let stretch @ Some(_) = tally.next_stretch(&[]) {
