@@ -3,6 +3,7 @@
 use super::activation::Binding;
 use super::record::RuleId;
 use super::{Controller, Leader, Mode, Refusal};
+use raftq_core::engine::NeedsGroups;
 use raftq_core::packet::{LinkId, NodeId};
 pub(super) use raftq_core::rules::table::binding::choice;
 use raftq_core::rules::table::binding::{Bound, links};
@@ -68,11 +69,15 @@ impl Controller {
         Ok(binding)
     }
 
-    /// An event has started a rule while this node led. Its groups keep the nodes that they got.
-    pub(super) fn keep_groups(&mut self, id: RuleId, leader: NodeId) {
-        let sides = self.records[id].spec.rule.iter().flat_map(|rule| &rule.sides);
-        for set in sides.flat_map(|sides| [&sides.from, &sides.to, &sides.node]) {
-            self.draws.draw(set, leader, &self.file);
+    /// The engine holds all packets until a table has the nodes of the groups of a rule.
+    pub(super) fn pick_groups(&mut self, NeedsGroups { rule, leader }: NeedsGroups) {
+        self.tables.is_outdated = true;
+        let listed = self.records.listed.iter().map(|id| &self.records[*id]);
+        let rules = listed.filter(|it| it.continuity.id == rule).flat_map(|it| &it.spec.rule);
+        for sides in rules.flat_map(|rule| &rule.sides) {
+            for set in [&sides.from, &sides.to, &sides.node] {
+                self.draws.draw(set, leader, &self.file);
+            }
         }
     }
 

@@ -148,7 +148,10 @@ impl Controller {
             Input::Adopted { at, active, former } => self.adopted(at, active, former),
             Input::Silenced(silenced) => self.silenced(&silenced),
             Input::SilenceOver(fault, node, at) => self.silence_over(fault, node, at),
-            Input::Reached(reached) => self.steps.reached(reached),
+            Input::Reached(reached) => match reached.needs {
+                Some(groups) => self.pick_groups(groups),
+                None => self.steps.reached(reached),
+            },
             Input::HeldAt(node) => self.steps.held_node = Some(node),
             Input::EventAt(node) => self.steps.event_at(node),
             Input::Violated => self.stop_steps("an invariant is violated"),

@@ -117,10 +117,6 @@ impl Controller {
                 Ok(binding) if stays => self.records[id].activation(serial).binding = Some(binding),
                 _ => self.end_where(id, End::Overruled, |it| it.serial == serial),
             }
-        } else if let (Some(_), Some(leader)) = (self.records[id].in_engine(), self.observed.leader)
-        {
-            // It goes on without an edge, which would have fixed the nodes of a new group.
-            self.keep_groups(id, leader.node);
         }
         if is_retimed {
             self.retime(id);

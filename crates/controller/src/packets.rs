@@ -26,9 +26,6 @@ impl Controller {
         if edge.by_adoption || self.table_in_force().rules[i].is_breakpoint() {
             return;
         }
-        if let Some(leader) = edge.leader {
-            self.keep_groups(id, leader);
-        }
         if !edge.active {
             self.count(id, edge.counts);
             self.ended_in_engine(id, edge.at, End::Completed);

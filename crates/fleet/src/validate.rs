@@ -103,7 +103,10 @@ pub(super) fn news(news: &HostEvent, table: &Table) -> Valid {
         HostEvent::Edge(edge) => rule(&edge.rule),
         HostEvent::Adopted { active, .. } => active.iter().try_for_each(rule),
         HostEvent::Transition(seen) => transition(seen, count),
-        HostEvent::Reached(reached) => rule(&reached.rule).and(link(reached.link)),
+        HostEvent::Reached(reached) => {
+            let has_leader = reached.needs.is_none_or(|it| usize::from(it.leader.0) < count);
+            rule(&reached.rule).and(link(reached.link)).and(must(has_leader, "the leader"))
+        }
         HostEvent::Moved(id, addresses) => moved(*id, addresses, count),
         HostEvent::Silenced(silenced) => {
             silenced.by.map_or(Ok(()), link)?;
@@ -315,7 +318,7 @@ mod tests {
         assert_eq!(order(&silence, 2), Err("a node".into()));
         let said = news(&HostEvent::Adopted { at: Nanos(0), active: vec![1] }, &right);
         assert_eq!(said, Err("the rule".into()));
-        let reached = Reached { rule: 0, link: LinkId(4), at: Nanos(0) };
+        let reached = Reached { rule: 0, link: LinkId(4), at: Nanos(0), needs: None };
         assert_eq!(news(&HostEvent::Reached(reached), &right), Err("the link".into()));
     }
 

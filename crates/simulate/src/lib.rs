@@ -209,6 +209,12 @@ impl Simulation {
         for release in out {
             self.left(release, say)?;
         }
+        let mut reached = None;
+        self.engine.report_breakpoint(|one| reached.replace(one).is_none());
+        if let Some(reached) = reached {
+            self.handle(Input::Reached(reached), say)?;
+            return self.step(self.now, say);
+        }
         let mut resets = Vec::new();
         self.engine.take_resets(|rst| resets.push(*rst));
         for rst in resets {

@@ -100,6 +100,19 @@ impl Mix {
             4 => Self { events: 35, long: 50, limits: 0, rules: 2, inputs: vec![event], ..mix },
             // Timed faults that are late.
             5 => Self { faults: 80, events: 0, conditions: 0, long: 0, inputs: vec![SLOW], ..mix },
+            // Groups whose first use races with an event.
+            6 if random.bool() => {
+                let (inputs, edits) = (vec![event, event, event, switch, load], vec![Added]);
+                Self {
+                    has_groups: true,
+                    events: 50,
+                    conditions: 0,
+                    races: 90,
+                    inputs,
+                    edits,
+                    ..mix
+                }
+            }
             // Groups that loads add, remove, reorder and change.
             6 => {
                 let edits = vec![Regrouped, Regrouped, Regrouped, Added, Changed, Earlier];

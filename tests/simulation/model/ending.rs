@@ -226,7 +226,9 @@ impl Model<'_> {
         // `auto` lets a rule start for the first time again.
         let plain =
             if rule.was_switched { rule.activations.last() } else { rule.activations.first() };
-        let first = injected.or(plain).map_or(at, |it| it.start.hi);
+        // A load may have come after the first start of its schedule.
+        let next = spec.next_start(rule.cursor).map_or(at, |it| it.lo);
+        let first = injected.or(plain).map_or(next, |it| it.start.hi);
         needs.first_start = Span::new(
             if spec.is_timed() && !rule.was_edited { at } else { 0 },
             at.max(first.min(self.history.end)),
@@ -324,6 +326,7 @@ impl Model<'_> {
                     !is_final,
                     it.end.lo == NEVER
                         && it.due < self.closing.lo
+                        && !(spec.is_optional() && it.start.hi >= self.closing.lo)
                         && (!it.is_by_switch || self.script.mode != Mode::Run),
                 ));
             } else {

@@ -34,6 +34,18 @@ impl Model<'_> {
         }
     }
 
+    /// A rule with an event may use its group for the first time.
+    pub(super) fn may_pick(&mut self, r: usize, when: Span) {
+        let rule = &self.rules[r];
+        let has_group = rule.spec.group.as_ref().is_some_and(|group| group.is_of_followers);
+        let was_used =
+            rule.activations.iter().any(|it| it.start.hi < when.lo && it.due > rule.since);
+        if has_group && rule.spec.has("on") && !(was_used && rule.is_predictable()) {
+            self.picks
+                .push(Span::new(when.lo - 1, self.awake(when.hi + self.margin) + self.margin));
+        }
+    }
+
     /// The fault of a group hits no further node, unless another rule may have done that.
     pub(super) fn check_victims(&mut self, r: usize, jobs: &[usize]) {
         let (all, spec) = (&self.history.jobs, &self.rules[r].spec);

@@ -78,6 +78,8 @@ struct Model<'a> {
     files: Vec<(Span, Vec<usize>)>,
     /// From each time on, the random groups.
     groups: Vec<(Ms, Vec<Group>)>,
+    /// When packets may wait for the nodes of such a group.
+    picks: Vec<Span>,
     steps: steps::Steps,
     /// For each job, whether an activation accounts for it.
     claimed: Vec<bool>,
@@ -181,6 +183,7 @@ impl<'a> Model<'a> {
             files: vec![(Span::at(-NEVER), (0..specs.len()).collect())],
             rules: specs.into_iter().map(|spec| Rule::new(spec, Origin::File, 0)).collect(),
             groups: vec![(0, Group::all(&script.file))],
+            picks: Vec::new(),
             steps: steps::Steps::default(),
             claimed: vec![false; history.jobs.len()],
             closing: Span::NEVER,
@@ -233,7 +236,10 @@ impl<'a> Model<'a> {
         let when = Span::new(t, confirmed);
         match &sent.input {
             Input::Switch(to, name, lasts) => self.switch(sent, when, (*to, *lasts), name),
-            Input::Load(file) | Input::Hangup(file) => self.load(sent, when, file),
+            Input::Load(file) | Input::Hangup(file) => {
+                self.load(sent, when, file);
+                self.present().into_iter().for_each(|r| self.may_pick(r, when));
+            }
             Input::Add(rule) => self.add(sent, when, rule),
             Input::Remove(name) => self.remove(sent, when, name),
             Input::List => _ = self.check_reply(sent, Truth::Yes),

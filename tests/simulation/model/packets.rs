@@ -62,10 +62,12 @@ impl Model<'_> {
         self.rules[r].activations[a].links = if links.is_empty() { vec![first] } else { links };
     }
 
-    /// When it is judged. It may have to wait for the next step.
+    /// When it is judged. It may have to wait for the next step, or for the nodes of a group.
     pub(super) fn time_of(&self, packet: &Packet) -> Span {
         let waits = if packet.sent <= self.steps.end.hi { 2 * self.margin } else { 0 };
-        Span { lo: packet.sent, hi: packet.sent + waits }.wider(self.history.jitter)
+        let picks = self.picks.iter().filter(|it| it.has(packet.sent));
+        let hi = picks.map(|it| it.hi).fold(packet.sent + waits, Ms::max);
+        Span { lo: packet.sent, hi }.wider(self.history.jitter)
     }
 
     /// Whether a packet has the links and the conditions of an activation.

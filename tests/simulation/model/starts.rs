@@ -161,6 +161,7 @@ impl Model<'_> {
             let spec = &self.rules[r].spec;
             let is_meant = of_client.map_or(!spec.follows_client(), |it| spec.written["on"] == it);
             if spec.has("on") && is_meant {
+                self.may_pick(r, Span::at(t + spec.after()));
                 self.start_by_event(r, t, 1 << node);
                 self.rules[r].last_event = t;
             }

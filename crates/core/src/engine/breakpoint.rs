@@ -1,9 +1,11 @@
 //! Breakpoints: from the packet that a step waits for, no packet is judged until the next table is
-//! in force. So the next step applies to that very packet, however late the main thread is.
+//! in force. So the next step applies to that very packet, however late the main thread is. A rule
+//! waits for the nodes of a group in the same way (`groups.rs`).
 //!
 //! The packets stay in the kernel. Their bytes are no longer at hand when they are judged, so they
 //! are neither trimmed, damaged nor copied; TCP sends again what is dropped instead.
 
+use super::groups::NeedsGroups;
 use super::stalls::Stalls;
 use super::{Changes, Decision, Engine, Facts, Full, Keep, Outlet, Release, Token, Verdict};
 use crate::packet::LinkId;
@@ -32,6 +34,9 @@ pub struct Reached {
     pub link: LinkId,
     /// When, since the start of the rules' clock.
     pub at: Nanos,
+    /// What the rule waits for, unless it is that of a step.
+    #[serde(default)]
+    pub needs: Option<NeedsGroups>,
 }
 
 #[derive(Clone, Debug)]
@@ -65,6 +70,10 @@ impl Stop {
     pub(super) fn begin(&mut self, now: Nanos, reached: Reached, kills: u64) {
         self.kills = kills;
         (self.until, self.unreported) = (Some(now + STOP_MAX), Some(reached));
+    }
+
+    pub(super) fn has_unreported(&self) -> bool {
+        self.unreported.is_some()
     }
 
     /// The verdict for a packet that has to wait. [`Stop::keep`] has to follow.

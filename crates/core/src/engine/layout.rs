@@ -15,7 +15,7 @@ use super::counters::RuleTally;
 use super::memory::Cells;
 use super::random::rule_key;
 use super::rare_state::{Special, held_by};
-use crate::packet::{LinkId, NodeId, Proto};
+use crate::packet::{LinkId, Proto};
 use crate::rules::table::{
     Action, Dropped, Event, FlowAge, Hold, Needs, OpenSides, ResolvedSides, Rule, State, Table,
     Trigger, Until, Window,
@@ -159,9 +159,6 @@ pub struct Edge {
     /// Whether it has become active but matches nothing yet: it follows the leader, and no leader
     /// is known.
     pub leaderless: bool,
-    /// The leader at the event that has made it active.
-    #[serde(default)]
-    pub leader: Option<NodeId>,
     /// Whether another table has caused it.
     #[serde(default)]
     pub by_adoption: bool,
@@ -406,7 +403,7 @@ impl Layout {
         }
         let meant = ResolvedSides { choice: choice(special.starts()), ..meant };
         let Some(start) = special.plan(t, meant, by) else { return [None; 2] };
-        if start > t {
+        if special.is_waiting() {
             step.edge = step.edge.min(start);
             self.next_edge = self.next_edge.min(start);
             return [None; 2];
@@ -446,7 +443,7 @@ impl Layout {
         let (Some(special), Some(former)) = (&mut step.special, &old.special) else { return };
         special.inherit(former, t);
         // The new table may give the activation another length.
-        let edge = if old.active { special.edge(true) } else { old.edge };
+        let edge = if old.active { special.edge(true) } else { old.edge.min(special.edge(false)) };
         step.active = old.active && t < edge;
         // `advance` clears `fired` at each edge, so an earlier edge would let the rule fire twice.
         (step.start, step.since, step.edge) = (old.start, old.since, edge);
@@ -515,9 +512,8 @@ impl Step {
         if let Some(special) = &mut self.special {
             special.begin();
         }
-        let leader = self.special.as_ref().and_then(|special| special.planned?.meant.leader);
         let leaderless = self.is_leaderless();
-        Edge { rule, at: t, active: true, leaderless, leader, ..Edge::default() }
+        Edge { rule, at: t, active: true, leaderless, ..Edge::default() }
     }
 
     fn gate(&self, rule: u16) -> Gate {

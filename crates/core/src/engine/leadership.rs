@@ -211,7 +211,6 @@ impl Engine {
     }
 
     fn activate(&mut self, t: Nanos, since: Nanos, event: Event, meant: ResolvedSides, by: LinkId) {
-        self.plan.fix_groups(t);
         for i in 0..self.plan.eventful.len() {
             let rule = self.plan.eventful[i];
             let (table, layout) = (&self.plan.table, &mut self.plan.layout);
@@ -234,6 +233,7 @@ impl Engine {
                 }
             }
         }
+        self.ask_for_groups(self.start.unwrap_or_default() + t, t);
     }
 
     /// Triggers the fault of a rule that waits for no packet.

@@ -68,6 +68,7 @@ mod verdict;
 mod walk;
 
 pub use breakpoint::Reached;
+pub use groups::NeedsGroups;
 pub use heal::Rst;
 pub use impair::{Copies, Damage};
 pub use layout::Edge;
@@ -235,6 +236,7 @@ impl Engine {
         for i in first..self.plan.fresh.len() {
             self.fire_on_start(self.plan.fresh[i], t);
         }
+        self.ask_for_groups(now, t);
         if !self.held.is_empty() && self.plan.layout.mark_fresh(&self.plan.fresh) {
             self.drop_held(now, start, out);
             self.plan.layout.unmark_fresh(&self.plan.fresh);

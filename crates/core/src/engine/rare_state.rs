@@ -5,8 +5,8 @@ use super::Facts;
 use crate::observe::{self, Leaders};
 use crate::packet::{LinkId, NodeId};
 use crate::rules::table::{
-    Action, Bounds, Hold, Masks, MessageFilter, NodeBits, On, OpenSides, OpenWord,
-    PacketConditions, ResolvedSides, Role, Rule, Until, Window,
+    Action, Bounds, Hold, Masks, MessageFilter, NodeBits, On, OpenSides, PacketConditions,
+    ResolvedSides, Role, Rule, Until, Window,
 };
 use crate::time::Nanos;
 use crate::wire::Message;
@@ -46,6 +46,10 @@ pub(super) struct Special {
     /// When its event counts, and the random part of how long it lasts.
     window: Window,
     pub(super) sides: Option<OpenSides>,
+    /// Whether they have a group of followers whose nodes are not picked yet.
+    has_groups: bool,
+    /// Whether it has asked for those nodes since its table came into force.
+    has_asked: bool,
     /// The nodes that the sides mean now.
     pub(super) masks: Masks,
     /// The nodes of its fault, if an event determines them.
@@ -86,6 +90,8 @@ impl Special {
                 on: rule.on,
                 window: rule.window,
                 sides: rule.sides.clone(),
+                has_groups: rule.sides.as_ref().is_some_and(OpenSides::has_groups),
+                has_asked: false,
                 masks: Masks::default(),
                 nodes: 0,
                 planned: None,
@@ -174,20 +180,35 @@ impl Special {
     /// Sets the nodes that the words of its sides mean.
     pub(super) fn bind(&mut self, meant: ResolvedSides) {
         let all = all_nodes(self.all);
+        // Without a leader, a group means no nodes.
+        let meant = ResolvedSides { leader: meant.leader.filter(|_| !self.has_groups), ..meant };
         if let Some(sides) = &self.sides {
             self.masks = sides.masks(&meant, all);
             self.nodes = sides.node.bits(&meant, all);
         }
     }
 
-    /// A group of random followers that it has picked until `t`, and the nodes of that.
-    pub(super) fn picked_group(&self, t: Nanos) -> Option<(OpenWord, NodeBits)> {
-        let (sides, meant) = (self.sides.as_ref()?, self.planned.filter(|it| it.start <= t)?.meant);
-        let (set, group) = [&sides.from, &sides.to, &sides.node]
-            .into_iter()
-            .find_map(|set| Some((set, *set.words.iter().find(|it| it.is_group())?)))?;
-        let all = all_nodes(self.all) & !set.clients;
-        Some((group, group.word.bits(meant.leader?, group.pick?, all, meant.learners)?))
+    /// Whether an activation cannot have its nodes with this table.
+    fn needs_groups(&self, planned: &Planned) -> bool {
+        self.has_groups && planned.meant.leader.is_some()
+    }
+
+    /// Returns, once, the leader and the link of an activation that is due and needs its groups.
+    pub(super) fn ask_for_groups(&mut self, t: Nanos) -> Option<(NodeId, LinkId)> {
+        if !self.has_groups || self.has_asked {
+            return None;
+        }
+        // A load may have given a group to an active rule.
+        let active = self.planned.filter(|it| t < it.end);
+        let mut due = [self.next, active].into_iter().flatten().filter(|it| it.start <= t);
+        let asked = due.find_map(|it| Some((it.meant.leader?, it.by)));
+        self.has_asked = asked.is_some();
+        asked
+    }
+
+    /// Whether an activation waits for its time, or for its groups.
+    pub(super) fn is_waiting(&self) -> bool {
+        self.next.is_some()
     }
 
     /// Records another leader.
@@ -204,8 +225,9 @@ impl Special {
     /// any node. Returns when it starts.
     pub(super) fn plan(&mut self, t: Nanos, meant: ResolvedSides, by: LinkId) -> Option<Nanos> {
         let (on, sides) = (self.on?, self.sides.as_ref()?);
-        let waits = self.next.is_some() || self.planned.is_some_and(|planned| planned.start > t);
-        if on.times.is_some_and(|times| self.starts >= times) || (waits && on.after > Nanos::ZERO) {
+        let is_early = |planned: Planned| on.after > Nanos::ZERO && planned.start > t;
+        let waits = self.next.is_some() || self.planned.is_some_and(is_early);
+        if on.times.is_some_and(|times| self.starts >= times) || waits {
             return None;
         }
         // Clients call all the time: the rule would never end.
@@ -226,7 +248,7 @@ impl Special {
         let number = self.starts;
         self.starts += 1;
         let planned = Planned { start, end: self.end_of(number, start), number, meant, by };
-        if on.after == Nanos::ZERO {
+        if on.after == Nanos::ZERO && !self.needs_groups(&planned) {
             self.planned = Some(planned);
         } else {
             self.next = Some(planned);
@@ -243,7 +265,7 @@ impl Special {
     /// The activation that covers `t`, or else the next one, if an event has planned one.
     pub(super) fn activation(&mut self, t: Nanos) -> Option<(Nanos, Nanos)> {
         let over = self.planned.is_none_or(|planned| planned.end <= t);
-        if self.next.is_some_and(|next| next.start <= t || over) {
+        if self.next.is_some_and(|next| (next.start <= t || over) && !self.needs_groups(&next)) {
             self.planned = self.next.take();
         }
         let planned = self.planned.filter(|planned| t < planned.end)?;
@@ -258,7 +280,7 @@ impl Special {
     /// When it starts or ends next, as planned.
     pub(super) fn edge(&self, active: bool) -> Nanos {
         let end = self.planned.filter(|_| active).map_or(Nanos::MAX, |planned| planned.end);
-        self.next.map_or(end, |next| end.min(next.start))
+        self.next.filter(|_| !self.has_asked).map_or(end, |next| end.min(next.start))
     }
 
     /// Continues the activation of a rule of the same name, which was active and still is. `former`
@@ -283,7 +305,13 @@ impl Special {
         let retimed = |it: Planned| {
             if it.end <= t { it } else { Planned { end: self.end_of(it.number, it.start), ..it } }
         };
-        (self.planned, self.next) = (old.planned.map(retimed), old.next.map(retimed));
+        // One that has waited for its groups gets its whole length.
+        let postponed = |it: Planned| {
+            let is_late = old.needs_groups(&it) && it.start < t;
+            if is_late { Planned { start: t, end: Nanos::MAX, ..it } } else { it }
+        };
+        (self.planned, self.next) =
+            (old.planned.map(retimed), old.next.map(postponed).map(retimed));
         self.starts = old.starts;
         // The former rule may not have followed the leader.
         if self.current.is_some() {

@@ -133,7 +133,8 @@ impl Engine {
             End::Late => self.make_late(&facts),
             End::Breakpoint => {
                 let at = now.saturating_sub(start);
-                self.stop.begin(now, Reached { rule, link: facts.link, at }, self.silence.kills);
+                let reached = Reached { rule, link: facts.link, at, needs: None };
+                self.stop.begin(now, reached, self.silence.kills);
                 return None;
             }
             _ => {}

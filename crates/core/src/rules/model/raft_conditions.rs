@@ -279,6 +279,13 @@ impl OpenSides {
         [&self.from, &self.to, &self.node].into_iter().any(OpenSet::needs_leader)
     }
 
+    /// Whether it has a group of random followers whose nodes are not picked yet.
+    #[must_use]
+    pub fn has_groups(&self) -> bool {
+        let mut words = [&self.from, &self.to, &self.node].into_iter().flat_map(|set| &set.words);
+        words.any(|open| open.is_group())
+    }
+
     /// Whether its nodes change with the current leader.
     #[must_use]
     pub fn follows(&self) -> bool {

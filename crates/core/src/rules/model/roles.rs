@@ -131,19 +131,6 @@ impl OpenWord {
 }
 
 impl OpenSet {
-    /// Replaces a group of random followers by its nodes, and lets the others avoid those.
-    pub(crate) fn fix_group(&mut self, group: OpenWord, nodes: Bits) {
-        let identity = |it: OpenWord| (it.word, it.pick.map(|pick| Pick { taken: 0, ..pick }));
-        self.words.retain_mut(|open| {
-            let (is_group, is_meant) = (open.is_group(), identity(*open) == identity(group));
-            self.named |= if is_meant { nodes } else { 0 };
-            if let Some(pick) = open.pick.as_mut().filter(|_| is_group) {
-                pick.taken |= nodes;
-            }
-            !is_meant
-        });
-    }
-
     /// The nodes of the set, without `rest`. If the leader is unknown, words that depend on it mean
     /// no nodes.
     #[must_use]
