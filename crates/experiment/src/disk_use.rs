@@ -22,9 +22,9 @@ pub(super) fn end(cluster: &Cluster) -> Result<Option<String>, Error> {
     let is_unused = !counts.is_empty() && counts.iter().all(|(_, count)| *count == 0);
     Ok(is_unused.then(|| {
         format!(
-            "the power failure of {} could lose no data of the run, since none was written to the \
-             disk before it; let the nodes store their data in `{{{{ node.data }}}}`, or use \
-             `crash`",
+            "the power failure of {} could lose no data of the run, since the disk had got at most \
+             writes that were never synced or read, like those of a log file; let the nodes store \
+             their data in `{{{{ node.data }}}}`, or use `crash`",
             names.join(", ")
         )
     }))

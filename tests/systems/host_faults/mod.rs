@@ -49,12 +49,21 @@ lasts: 3s";
 }
 
 #[test]
-fn a_power_failure_of_a_node_that_does_not_use_its_disk_is_undecided() {
+fn a_power_failure_of_a_disk_with_only_a_log_file_is_undecided() {
     let elsewhere = Scratch::new("rqunit").expect("a directory");
-    let option = format!("--node-arg=--data-dir={}", elsewhere.path().join("etcd").display());
-    let rules = "rules: [{ node: n1, do: power_failure, for: 100ms }]";
-    let ran = run_text(&scenario("adapter: etcd, nodes: 1", rules), &[&option]);
+    let adapter = elsewhere.path().join("adapter.yaml");
+    let args = format!(
+        "{}/etcd\n    - --log-level=debug\n    - --log-outputs={{{{ node.data }}}}/debug.log",
+        elsewhere.path().display()
+    );
+    let shipped = include_str!("../../../adapters/etcd/adapter.yaml");
+    fs::write(&adapter, shipped.replace("{{ node.data }}/etcd", &args)).expect("it is written");
+    let rules = "rules:
+  - { node: n1, do: { disk: trace }, for: 300ms }
+  - { node: n1, do: power_failure, at: 400ms, for: 100ms }";
+    let ran = run_text(&scenario(&format!("adapter: {}, nodes: 1", adapter.display()), rules), &[]);
     must_end(&ran, 2, "the power failure of n1 could lose no data");
+    assert!(ran.events().contains("debug.log"), "it was not written: {}", ran.events());
 }
 
 #[test]

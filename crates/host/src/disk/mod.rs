@@ -22,6 +22,7 @@
 mod auto_da_alloc;
 mod cache;
 mod caller;
+mod data_changes;
 mod device;
 mod faults;
 mod file_state;
@@ -102,8 +103,6 @@ pub(crate) struct Disk {
     filler: Option<Arc<File>>,
     /// The rules that fill it, each with the count of operations without space at its start.
     filled_by: BTreeMap<String, u64>,
-    /// How many changes the layer had counted at the first power failure.
-    changes_before_failure: Option<u64>,
 }
 
 impl Disk {
@@ -128,7 +127,6 @@ impl Disk {
             is_new: true,
             filler: None,
             filled_by: BTreeMap::new(),
-            changes_before_failure: None,
         };
         disk.format().map(|()| disk)
     }
@@ -207,10 +205,9 @@ impl Disk {
         }
     }
 
-    /// How many changes the node has made from the last call until a power failure, if one came.
-    pub(crate) fn take_changes(&mut self) -> Option<u64> {
-        self.faults.take_changes();
-        self.changes_before_failure.take()
+    /// How often the node has changed its data from the last call until a power failure, if any.
+    pub(crate) fn take_changes(&self) -> Option<u64> {
+        lock(&self.faults.data_changes).take()
     }
 
     /// Drops what was not synced, except for parts that this seed chooses. The node has ended.
@@ -223,7 +220,7 @@ impl Disk {
         let below = self.layer.as_ref().map(|layer| Arc::clone(&layer.below));
         let (mut remarks, mut writes) = (Vec::new(), Writes::default());
         if let Some(cache) = below.as_ref().map(|it| &it.cache) {
-            self.changes_before_failure.get_or_insert(self.faults.take_changes());
+            lock(&self.faults.data_changes).lose_power();
             cache.catch_up().context(failed)?;
             if let Some(mut names) = cache.names() {
                 remarks.extend(names.lose(&root, torn).context(failed)?);
