@@ -218,8 +218,9 @@ impl<'a> Control<'a> {
             controller.report(&report, &cx.attached);
         }
         match report {
-            // The controller applies the faults.
-            Report::Silenced(_) | Report::SilenceOver(..) if cx.run.controller.is_some() => {}
+            // The controller applies the faults, and sends the next table.
+            Report::Silenced(_) | Report::SilenceOver(..) | Report::Reached(_)
+                if cx.run.controller.is_some() => {}
             Report::Reached(reached) => rules.handle(cx, Input::Reached(reached)),
             Report::Edge(edge) => self.edge(edge),
             Report::Adopted(at, active, former) => self.adopted(at, &active, &former),

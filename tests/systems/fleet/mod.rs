@@ -172,6 +172,27 @@ fn an_event_on_one_host_starts_a_rule_on_all() {
     must_be_read(&ended);
 }
 
+#[test]
+fn a_group_that_an_event_needs_first_is_the_same_on_all_hosts() {
+    let fleet = Fleet::new(3);
+    let _etcd = Etcd::start(&fleet);
+    let rules = "groups: { one: random follower }
+rules:
+  - { name: kill, node: leader, do: kill, at: 500ms }
+  - { name: in, on: leader_elected, to: one, do: { delay: 1ms }, for: 1s }
+  - { name: out, on: leader_elected, from: one, do: { delay: 1ms }, for: 1s, optional: true }
+";
+    let mut raftq = fleet.control(&cluster(&fleet), rules, &["--json", "--allow-process-faults"]);
+    raftq.await_line("\"in\" active on all hosts");
+    raftq.await_ended("in");
+    let ended = raftq.end();
+    ended.must_be_clean(0);
+    let links = ended.json["links"].as_array().expect("links");
+    let slow: Vec<_> = links.iter().filter(|link| link["delayed"] != 0).collect();
+    let is_in_all = |node: &&str| slow.iter().all(|it| it["from"] == *node || it["to"] == *node);
+    assert!(!slow.is_empty() && ["n1", "n2", "n3"].iter().any(is_in_all), "{slow:?}\n{ended}");
+}
+
 const CUT: &str = "rules: [{ name: cut, between: [n1, rest], do: drop }]\n";
 
 /// Two hosts whose nodes ask each other.
