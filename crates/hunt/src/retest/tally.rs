@@ -230,6 +230,7 @@ impl Tally {
         let reached = format!("{trials} trials in {passed} runs have passed");
         let next =
             |goes_on| if goes_on { "it needs more runs, or a longer --for" } else { obstacle };
+        let host = if self.is_from_elsewhere { OTHER_HOST } else { "" };
         match (self.verdict(), self.needed, &self.unprovable) {
             (Verdict::StillThere, ..) if *failed == 0 => {
                 format!("{reached}, but it failed with longer faults and waits")
@@ -239,7 +240,6 @@ impl Tally {
             }
             (Verdict::Fixed, Some(needed), _) => {
                 let limit = if self.has_unknown_comparison { UNKNOWN_COMPARISON } else { "" };
-                let host = if self.is_from_elsewhere { OTHER_HOST } else { "" };
                 format!(
                     "{reached}, and {needed} were needed; {}{limit}{host}",
                     stretched.evidence()
@@ -252,7 +252,7 @@ impl Tally {
                 format!("{reached}, but {}; {next}", stretched.shortfall())
             }
             (_, Some(needed), _) => format!(
-                "{reached}, but it takes {needed} in at least {} runs; {}",
+                "{reached}, but it takes {needed} in at least {} runs; {}{host}",
                 self.runs_needed(),
                 next(self.runs_left() > 0)
             ),
@@ -311,6 +311,7 @@ mod tests {
             let find = Find { host, ..measured_here(Some((5, 5))) };
             let mut tally = Tally::new(&find, HOST, vec![], None);
             while tally.runs_left() > 0 {
+                assert!(tally.reason().ends_with(OTHER_HOST));
                 tally.pass(None, &[], &[Round::new()]);
             }
             assert_eq!((tally.verdict(), tally.runs), (Verdict::Fixed, 34));
