@@ -1,43 +1,44 @@
 //! Whether the nodes' disks have lasted, and whether a power failure could lose any of their data.
 
 use raftq_common::Error;
-use raftq_harness::cluster::Cluster;
+use raftq_harness::cluster::{Cluster, DiskUse};
 use raftq_harness::system::{Operation, Promise};
 
 /// Lets only the changes count that the clients' writes may have caused.
 pub(super) fn begin(cluster: &Cluster) -> Result<(), Error> {
     let promise = cluster.adapter().promises().remove(&Operation::Write);
-    if promise.is_some_and(|it| it != Promise::Nothing) {
-        counts(cluster).map(drop)
-    } else {
-        Ok(())
-    }
+    if promise.is_some_and(|it| it != Promise::Nothing) { uses(cluster).map(drop) } else { Ok(()) }
 }
 
 /// Why the power failures have tested nothing, if so. Fails if a node has lost its disk: what it
 /// did then is not the system's fault.
 pub(super) fn end(cluster: &Cluster) -> Result<Option<String>, Error> {
-    let counts = counts(cluster)?;
-    let names: Vec<&str> = counts.iter().map(|(name, _)| *name).collect();
-    let is_unused = !counts.is_empty() && counts.iter().all(|(_, count)| *count == 0);
+    let uses = uses(cluster)?;
+    let hint = "let the nodes store their data in `{{ node.data }}`, or use `crash`";
+    for (name, used) in &uses {
+        if let DiskUse::Bypassed(what) = used {
+            return Ok(Some(format!("the power failure of {name} {what}; {hint}")));
+        }
+    }
+    let names: Vec<&str> = uses.iter().map(|(name, _)| *name).collect();
+    let is_unused = !uses.is_empty() && uses.iter().all(|(_, it)| *it == DiskUse::Changes(0));
     Ok(is_unused.then(|| {
         format!(
-            "the power failure of {} could lose no data of the run, since the disk had got at most \
-             writes that were never synced or read, like those of a log file; let the nodes store \
-             their data in `{{{{ node.data }}}}`, or use `crash`",
+            "the power failure of {} could lose no data of the run, since none was written to the \
+             disk before it; {hint}",
             names.join(", ")
         )
     }))
 }
 
-/// The nodes that have had a power failure, each with its changes before that.
-fn counts(cluster: &Cluster) -> Result<Vec<(&str, u64)>, Error> {
+/// The nodes that have had a power failure, each with what it had stored.
+fn uses(cluster: &Cluster) -> Result<Vec<(&str, DiskUse)>, Error> {
     let of_node = |i| {
         let (name, hint) = (cluster.name(i), "`dmesg` shows whether the OOM killer has ended it");
-        let count = cluster.count_changes(i).map_err(|why| {
+        let used = cluster.disk_use(i).map_err(|why| {
             Error::with_hint(format!("{name} has lost its disk, so nothing is judged: {why}"), hint)
         });
-        count.map(|count| Some((name, count?))).transpose()
+        used.map(|used| Some((name, used?))).transpose()
     };
     (0..cluster.size()).filter_map(of_node).collect()
 }

@@ -5,7 +5,6 @@ use crate::command::Commands;
 use crate::disk::Disk;
 use crate::exposure::Exposure;
 use crate::pressure::Pressure;
-use raftq_common::disk_report::DiskReport;
 use raftq_common::error::{Context, Error, Result};
 use raftq_common::host_fault::{Damage, IoFault, Script, Skew};
 use raftq_core::rules::host_faults::{
@@ -65,8 +64,8 @@ impl Helper {
             Request::Thaw => return self.pause(false),
             Request::Sync => self.disk()?.sync().context(|| "syncing its disk".into())?,
             Request::CountChanges => {
-                let count = self.disk()?.take_changes().map(DiskReport::Affected);
-                return Ok(count.map_or(Observed::DONE, Observed::Disk));
+                let processes = self.family.pids();
+                return Ok(self.disk()?.take_changes(&processes));
             }
         }
         Ok(Observed::DONE)

@@ -56,7 +56,7 @@ pub use adapter_check::Tried;
 pub use exits::{Change, ChangedTo, Death, Start};
 pub use expected_exits::Excuse;
 pub use machine::{LocalNode, Machine, NodeAction};
-pub use node::NodeState;
+pub use node::{DiskUse, NodeState};
 pub use panics::Panic;
 pub use place::Topology;
 pub use roles::{OnWire, Roles, View};
@@ -414,10 +414,10 @@ impl Cluster {
         self.node(i).end(rule, &joining)
     }
 
-    /// How often node `i` has changed its disk from the last call until a power failure, if one
-    /// came. Fails if the helper that serves the disk has ended.
-    pub fn count_changes(&self, i: usize) -> Result<Option<u64>> {
-        self.node(i).count_changes()
+    /// How node `i` has used its disk from the last call until a power failure, if one came.
+    /// Fails if the helper that serves the disk has ended.
+    pub fn disk_use(&self, i: usize) -> Result<Option<DiskUse>> {
+        self.node(i).disk_use()
     }
 
     /// Fails if a wait of node `i` was left uncorrected after its clock faults had ended.

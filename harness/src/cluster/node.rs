@@ -33,6 +33,15 @@ pub enum NodeState {
     Died(String),
 }
 
+/// What a node had stored when it lost its power.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum DiskUse {
+    /// So many changes of its disk.
+    Changes(u64),
+    /// Data elsewhere. The text continues "the power failure".
+    Bypassed(String),
+}
+
 /// One node of a cluster.
 #[derive(Debug)]
 #[expect(clippy::struct_excessive_bools, reason = "each is an observation of its own")]
@@ -219,13 +228,14 @@ impl Node {
         Ok(())
     }
 
-    /// How often it has changed its disk from the last call until a power failure, if one came.
-    pub(super) fn count_changes(&mut self) -> Result<Option<u64>> {
+    /// How it has used its disk from the last call until a power failure, if one came.
+    pub(super) fn disk_use(&mut self) -> Result<Option<DiskUse>> {
         if self.adapter.disk().is_none() {
             return Ok(None);
         }
         Ok(match self.machine.act(&NodeAction::CountChanges)? {
-            Observed::Disk(DiskReport::Affected(count)) => Some(count),
+            Observed::Disk(DiskReport::Affected(count)) => Some(DiskUse::Changes(count)),
+            Observed::Missed(what) => Some(DiskUse::Bypassed(what)),
             _ => None,
         })
     }

@@ -1,12 +1,12 @@
 //! Faults of hosts in experiments, and on a cluster that raftq did not start.
 
+mod data_outside;
 mod generated_disks;
 mod jvm;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use raftq_common::clock::wait_for;
-use raftq_harness::owner::Scratch;
 use raftq_testkit::experiment::{Ran, clean, run, run_text, start_text};
 use raftq_testkit::fleet::Fleet;
 use raftq_testkit::network::{Family, LIMIT, Net, Raftq, STEP, Shape};
@@ -46,24 +46,6 @@ lasts: 3s";
     let month = |log: &str| log.split_once(r#""ts":""#).expect("a time").1[..7].to_owned();
     let again = log.split_once("raftq: start 2").expect("a restart").1;
     assert!(month(again) > month(&log), "its very first line is a year ahead: {log}");
-}
-
-#[test]
-fn a_power_failure_of_a_disk_with_only_a_log_file_is_undecided() {
-    let elsewhere = Scratch::new("rqunit").expect("a directory");
-    let adapter = elsewhere.path().join("adapter.yaml");
-    let args = format!(
-        "{}/etcd\n    - --log-level=debug\n    - --log-outputs={{{{ node.data }}}}/debug.log",
-        elsewhere.path().display()
-    );
-    let shipped = include_str!("../../../adapters/etcd/adapter.yaml");
-    fs::write(&adapter, shipped.replace("{{ node.data }}/etcd", &args)).expect("it is written");
-    let rules = "rules:
-  - { node: n1, do: { disk: trace }, for: 300ms }
-  - { node: n1, do: power_failure, at: 400ms, for: 100ms }";
-    let ran = run_text(&scenario(&format!("adapter: {}, nodes: 1", adapter.display()), rules), &[]);
-    must_end(&ran, 2, "the power failure of n1 could lose no data");
-    assert!(ran.events().contains("debug.log"), "it was not written: {}", ran.events());
 }
 
 #[test]

@@ -1,6 +1,5 @@
 //! The faults of the FUSE layer: each operation passes them before it is carried out.
 
-use super::data_changes::DataChanges;
 use super::files::matches;
 use super::last_operations::LastOperations;
 use super::sweep::Sweep;
@@ -26,8 +25,6 @@ const TRACED_MAX: usize = 200;
 pub(crate) struct Faults {
     state: Mutex<State>,
     changed: Condvar,
-    /// Like the faults, it outlasts a power failure.
-    pub(super) data_changes: Mutex<DataChanges>,
 }
 
 #[derive(Default)]
@@ -35,6 +32,8 @@ struct State {
     active: BTreeMap<String, Active>,
     /// How many operations have failed with ENOSPC.
     without_space: u64,
+    /// How many were meant to change something.
+    changes: u64,
     /// Whether the node is being killed. It cannot end while an operation waits.
     is_released: bool,
 }
@@ -140,6 +139,10 @@ impl Faults {
         lock(&self.state).without_space += u64::from(error.kind() == io::ErrorKind::StorageFull);
     }
 
+    pub(super) fn take_changes(&self) -> u64 {
+        std::mem::take(&mut lock(&self.state).changes)
+    }
+
     pub(super) fn without_space(&self) -> u64 {
         lock(&self.state).without_space
     }
@@ -166,6 +169,7 @@ impl Faults {
         let (mut state, path) = (lock(&self.state), LazyCell::new(path));
         let (mut delays, mut holds, mut fails) = (Vec::new(), Vec::new(), false);
         let is_released = state.is_released;
+        state.changes += u64::from(operation.is_write());
         let file = || FileOperation::new(operation, &or_dot(&path).to_string_lossy());
         let has_name = || !path.to_string_lossy().ends_with(super::REMOVED);
         for (rule, active) in &mut state.active {

@@ -14,6 +14,7 @@
 //!   writes.rs     writes;  torn.rs  the parts of them that survive it
 //!   unsynced.rs   pages, and those that a failed sync has not written
 //!   syncfs.rs     notices `syncfs`
+//! outside.rs    data that the node keeps elsewhere
 //! ```
 //!
 //! `hang` blocks operations in the layer and does not freeze the file system, which would stay
@@ -22,7 +23,6 @@
 mod auto_da_alloc;
 mod cache;
 mod caller;
-mod data_changes;
 mod device;
 mod faults;
 mod file_state;
@@ -32,6 +32,7 @@ mod last_operations;
 mod layer;
 mod mounted;
 mod names;
+mod outside;
 mod passthrough;
 mod reads_writes;
 mod sweep;
@@ -50,6 +51,7 @@ use names::Names;
 use nix::libc::O_TMPFILE;
 use nix::mount::{MsFlags, mount, umount};
 use nix::sched::{CloneFlags, unshare};
+use outside::Outside;
 use raftq_common::clock::{since, wait_for};
 use raftq_common::disk_report::DiskReport;
 use raftq_common::error::{Context, Error, Result};
@@ -103,6 +105,10 @@ pub(crate) struct Disk {
     filler: Option<Arc<File>>,
     /// The rules that fill it, each with the count of operations without space at its start.
     filled_by: BTreeMap<String, u64>,
+    /// How many changes the layer had counted at the first power failure.
+    changes_before_failure: Option<u64>,
+    has_lost_power: bool,
+    outside: Option<io::Result<Outside>>,
 }
 
 impl Disk {
@@ -127,6 +133,9 @@ impl Disk {
             is_new: true,
             filler: None,
             filled_by: BTreeMap::new(),
+            changes_before_failure: None,
+            has_lost_power: false,
+            outside: None,
         };
         disk.format().map(|()| disk)
     }
@@ -162,9 +171,10 @@ impl Disk {
     }
 
     /// Gets ready for a start of the node, which needs these files.
-    pub(crate) fn prepare(&self, files: &[(PathBuf, String)]) -> io::Result<()> {
+    pub(crate) fn prepare(&mut self, files: &[(PathBuf, String)]) -> io::Result<()> {
         let root = self.root().map_err(io::Error::other)?;
         self.faults.set_released(false);
+        self.outside = self.outside.take().map(|it| it.and_then(Outside::restart));
         for (path, text) in files {
             let path = root.join(path.strip_prefix(&self.directory).unwrap_or(path));
             // The disk may be full by now.
@@ -205,9 +215,24 @@ impl Disk {
         }
     }
 
-    /// How often the node has changed its data from the last call until a power failure, if any.
-    pub(crate) fn take_changes(&self) -> Option<u64> {
-        lock(&self.faults.data_changes).take()
+    /// Responds to `Request::CountChanges` for a node with these processes.
+    pub(crate) fn take_changes(&mut self, processes: &[u32]) -> Observed {
+        self.faults.take_changes();
+        let count = self.changes_before_failure.take().map(DiskReport::Affected);
+        let disk = self.device.file.metadata();
+        let watched =
+            self.outside.replace(disk.and_then(|it| Outside::watch(processes, it.rdev())));
+        let has_lost_power = std::mem::take(&mut self.has_lost_power);
+        match watched.filter(|_| has_lost_power).map(|it| it?.data(processes)) {
+            Some(Ok(Some(path))) => Observed::Missed(format!(
+                "did not reach `{}`, which the node had changed, and used again after a restart",
+                path.to_string_lossy().trim_end_matches(REMOVED).trim_end().escape_debug()
+            )),
+            Some(Err(e)) => Observed::Missed(format!(
+                "may not have reached its data: fanotify cannot watch its other files ({e})"
+            )),
+            Some(Ok(None)) | None => count.map_or(Observed::DONE, Observed::Disk),
+        }
     }
 
     /// Drops what was not synced, except for parts that this seed chooses. The node has ended.
@@ -219,8 +244,9 @@ impl Disk {
         let (root, failed) = (self.root()?, || "cutting the power".to_owned());
         let below = self.layer.as_ref().map(|layer| Arc::clone(&layer.below));
         let (mut remarks, mut writes) = (Vec::new(), Writes::default());
+        self.has_lost_power = true;
         if let Some(cache) = below.as_ref().map(|it| &it.cache) {
-            lock(&self.faults.data_changes).lose_power();
+            self.changes_before_failure.get_or_insert(self.faults.take_changes());
             cache.catch_up().context(failed)?;
             if let Some(mut names) = cache.names() {
                 remarks.extend(names.lose(&root, torn).context(failed)?);

@@ -2,11 +2,9 @@
 //! the record of what is not synced.
 
 use super::cache::Cache;
-use super::data_changes::DataChanges;
 use super::faults::{Access, Fate, Faults};
 use super::inodes::Inodes;
 use super::names::Entry;
-use crate::lock;
 use crossbeam_channel::{Receiver, bounded};
 use fuser::{FileAttr, FileType, INodeNo, Owner};
 use nix::libc::S_ISGID;
@@ -18,7 +16,7 @@ use std::ops::Range;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, lchown};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex};
 use std::{io, thread};
 
 /// What an operation works on, in whichever thread.
@@ -64,14 +62,7 @@ impl Backend {
         self.handles.fetch_add(1, Ordering::SeqCst)
     }
 
-    pub(super) fn data_changes(&self) -> MutexGuard<'_, DataChanges> {
-        lock(&self.faults.data_changes)
-    }
-
     pub(super) fn decide(&self, access: Access, inode: INodeNo) -> Fate {
-        if access.operation == Operation::Sync {
-            self.data_changes().store();
-        }
         self.faults.decide(access, || self.inodes.name(inode))
     }
 
@@ -138,7 +129,6 @@ impl Backend {
 
     /// A new file may have the inode of a former one.
     pub(super) fn fresh(&self, new: FileAttr) -> io::Result<FileAttr> {
-        self.data_changes().create(new.ino.0);
         self.cache.renew(&*self.inodes.file(new.ino)?).map(|()| new)
     }
 

@@ -33,7 +33,6 @@ impl Backend {
         done: impl FnOnce(io::Result<Vec<u8>>) + Send + 'static,
     ) {
         let (is_direct, inode) = (call.flags & O_DIRECT != 0, call.inode);
-        self.data_changes().read(inode.0);
         let len = self.inodes.file(inode).and_then(|it| it.metadata()).map_or(0, |it| it.len());
         let range = at..len.clamp(at, at + size as u64);
         let missed = (!is_direct).then(|| self.inodes.known(inode, |it| it.read(&range)));
@@ -62,7 +61,6 @@ impl Backend {
         (at, bytes): (u64, Vec<u8>),
         done: impl FnOnce(io::Result<usize>) + Send + 'static,
     ) {
-        self.data_changes().write(call.inode.0, call.flags);
         let (range, below) = (at..at + bytes.len() as u64, Arc::clone(self));
         let write = move |below: &Self, passed: io::Result<()>| {
             let (part, file) =
@@ -124,7 +122,6 @@ impl Backend {
         done: impl FnOnce(io::Result<usize>) + Send + 'static,
     ) {
         self.inodes.known(inode, |it| it.has_mapped_changes = true);
-        self.data_changes().store();
         let access = Access { fails_as: Vec::new(), ..Access::of(Operation::Write, bytes.len()) };
         let fate = Fate { is_write_back: true, ..self.decide(access, inode) };
         let write = move |below: &Self, passed: io::Result<()>| {

@@ -55,7 +55,8 @@ pub enum Request {
     /// Write all that is on the disk through, as `sync` does.
     Sync,
     /// Count the node's changes of its disk from now on. If the disk has lost its power since the
-    /// last such request, the response has the count until the first time.
+    /// last such request, the response has the count until the first time, or else says which data
+    /// that has missed.
     CountChanges,
 }
 
