@@ -63,6 +63,10 @@ impl Helper {
             Request::CheckFrozen => return self.pause(self.pressure.is_paused),
             Request::Thaw => return self.pause(false),
             Request::Sync => self.disk()?.sync().context(|| "syncing its disk".into())?,
+            Request::WatchFiles => {
+                let processes = self.family.pids();
+                self.disk()?.watch_files(&processes);
+            }
             Request::CountChanges => {
                 let processes = self.family.pids();
                 return Ok(self.disk()?.take_changes(&processes));

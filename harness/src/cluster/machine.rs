@@ -47,6 +47,8 @@ pub enum NodeAction {
     End(String),
     /// Syncs its disk, if it has one of its own.
     Sync,
+    /// Sends [`Request::WatchFiles`], if it has a disk of its own.
+    WatchFiles,
     /// Sends [`Request::CountChanges`], if it has a disk of its own.
     CountChanges,
 }
@@ -273,10 +275,11 @@ impl Machine for LocalNode {
             }
             NodeAction::End(rule) => return self.ask(&Request::End(rule.clone())),
             NodeAction::Sync if self.is_formatted => return self.ask(&Request::Sync),
+            NodeAction::WatchFiles if self.is_formatted => return self.ask(&Request::WatchFiles),
             NodeAction::CountChanges if self.helper.is_some() && self.adapter.disk().is_some() => {
                 return self.ask(&Request::CountChanges);
             }
-            NodeAction::Sync | NodeAction::CountChanges => {}
+            NodeAction::Sync | NodeAction::WatchFiles | NodeAction::CountChanges => {}
         }
         Ok(Observed::DONE)
     }

@@ -414,6 +414,11 @@ impl Cluster {
         self.node(i).end(rule, &joining)
     }
 
+    /// Begins to look for data that the nodes keep outside their disks.
+    pub fn watch_files(&self) -> Result<()> {
+        (0..self.size()).try_for_each(|i| self.node(i).watch_files())
+    }
+
     /// How node `i` has used its disk from the last call until a power failure, if one came.
     /// Fails if the helper that serves the disk has ended.
     pub fn disk_use(&self, i: usize) -> Result<Option<DiskUse>> {

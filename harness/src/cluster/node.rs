@@ -228,6 +228,14 @@ impl Node {
         Ok(())
     }
 
+    /// Begins to look for data outside its disk.
+    pub(super) fn watch_files(&mut self) -> Result<()> {
+        if self.adapter.disk().is_some() {
+            self.machine.act(&NodeAction::WatchFiles)?;
+        }
+        Ok(())
+    }
+
     /// How it has used its disk from the last call until a power failure, if one came.
     pub(super) fn disk_use(&mut self) -> Result<Option<DiskUse>> {
         if self.adapter.disk().is_none() {

@@ -182,7 +182,10 @@ impl Allowed {
             },
             // Only a fault that was allowed can be in force.
             NodeAction::End(_) => return Ok(()),
-            NodeAction::Wipe | NodeAction::Sync | NodeAction::CountChanges => {
+            NodeAction::Wipe
+            | NodeAction::Sync
+            | NodeAction::WatchFiles
+            | NodeAction::CountChanges => {
                 return self.program();
             }
         })

@@ -215,15 +215,19 @@ impl Disk {
         }
     }
 
+    /// Begins to look for data that these processes keep elsewhere.
+    pub(crate) fn watch_files(&mut self, processes: &[u32]) {
+        let disk = self.device.file.metadata();
+        self.outside = Some(disk.and_then(|it| Outside::watch(processes, it.rdev())));
+        self.has_lost_power = false;
+    }
+
     /// Responds to `Request::CountChanges` for a node with these processes.
     pub(crate) fn take_changes(&mut self, processes: &[u32]) -> Observed {
         self.faults.take_changes();
         let count = self.changes_before_failure.take().map(DiskReport::Affected);
-        let disk = self.device.file.metadata();
-        let watched =
-            self.outside.replace(disk.and_then(|it| Outside::watch(processes, it.rdev())));
         let has_lost_power = std::mem::take(&mut self.has_lost_power);
-        match watched.filter(|_| has_lost_power).map(|it| it?.data(processes)) {
+        match self.outside.take_if(|_| has_lost_power).map(|it| it?.data(processes)) {
             Some(Ok(Some(path))) => Observed::Missed(format!(
                 "did not reach `{}`, which the node had changed, and used again after a restart",
                 path.to_string_lossy().trim_end_matches(REMOVED).trim_end().escape_debug()

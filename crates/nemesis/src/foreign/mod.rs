@@ -232,6 +232,7 @@ impl Foreign {
             NodeAction::Start(_)
             | NodeAction::Wipe
             | NodeAction::Sync
+            | NodeAction::WatchFiles
             | NodeAction::CountChanges => Err("raftq did not start it".into()),
             NodeAction::Pause => {
                 match self.watchdog(&site.nodes[node]).filter(|_| !claim.is_disposable()) {
