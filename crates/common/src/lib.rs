@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! process     the state of a process; pidfds, which never refer to another process
+//! mounts      the mounts of a process
 //! pause       stops a process, and notices a SIGCONT of another program
 //! clock       the one clock, and waiting for conditions; time: its nanoseconds
 //! input       reads files safely: endless files, pipes without a writer
@@ -30,6 +31,7 @@ pub mod host_fault;
 pub mod input;
 pub mod keyword;
 pub mod ledger;
+pub mod mounts;
 pub mod number;
 pub mod pause;
 pub mod process;

@@ -6,7 +6,7 @@ use raftq_harness::system::{Operation, Promise};
 
 /// Lets only the changes count that the clients' writes may have caused.
 pub(super) fn begin(cluster: &Cluster) -> Result<(), Error> {
-    cluster.watch_files()?;
+    cluster.begin_load()?;
     let promise = cluster.adapter().promises().remove(&Operation::Write);
     if promise.is_some_and(|it| it != Promise::Nothing) { uses(cluster).map(drop) } else { Ok(()) }
 }

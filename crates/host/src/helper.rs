@@ -63,14 +63,8 @@ impl Helper {
             Request::CheckFrozen => return self.pause(self.pressure.is_paused),
             Request::Thaw => return self.pause(false),
             Request::Sync => self.disk()?.sync().context(|| "syncing its disk".into())?,
-            Request::WatchFiles => {
-                let processes = self.family.pids();
-                self.disk()?.watch_files(&processes);
-            }
-            Request::CountChanges => {
-                let processes = self.family.pids();
-                return Ok(self.disk()?.take_changes(&processes));
-            }
+            Request::BeginLoad => self.disk()?.begin_load(),
+            Request::ReportDiskUse => return Ok(self.disk()?.report_use()),
         }
         Ok(Observed::DONE)
     }
@@ -82,6 +76,9 @@ impl Helper {
         self.family.add(&self.processes);
         self.commands.follow(&self.processes);
         if is_start {
+            if let Some(disk) = &mut self.disk {
+                disk.start(&self.family).context(|| "its disk".into())?;
+            }
             self.exposures.values().for_each(|exposure| exposure.restarted(&self.processes));
             self.pressure.restarted(&mut self.family)?;
         } else {

@@ -4,7 +4,7 @@
 
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
-use nix::sys::signal::{Signal, kill};
+use nix::sys::signal::{Signal, kill, raise};
 use nix::unistd::getppid;
 use raftq_common::error::{Context, Error, Result};
 use serde::{Deserialize, Serialize};
@@ -38,6 +38,9 @@ pub struct Node {
     /// A directory of the host that is there, too; or a text with further paths in /tmp that stay
     #[arg(long)]
     shares: Vec<String>,
+    /// Stop when the mounts are made, so that faults can be applied before any program runs
+    #[arg(long)]
+    stop: bool,
     /// A command that has to succeed first
     #[arg(long, value_parser = parse)]
     before: Vec<Words>,
@@ -94,6 +97,9 @@ impl Node {
                     .context(|| "cannot prepare the image".into())?;
             }
             program = Path::new("/").join(program.strip_prefix(root).unwrap_or(&program));
+        }
+        if self.stop {
+            raise(Signal::SIGSTOP).context(|| "cannot stop".into())?;
         }
         for words in due(&self.before) {
             let status = Command::new(&words[0]).args(&words[1..]).status();

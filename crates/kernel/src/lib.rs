@@ -12,7 +12,7 @@
 //! doctor           what this host is missing; distribution: how to install it
 //! family           the processes of a node
 //! systemd          its services
-//! poll, terminal, loop_device, file_blocks, fuse_cache, state_directory
+//! poll, terminal, loop_device, file_blocks, fanotify, fuse_cache, state_directory
 //! ```
 
 #![allow(
@@ -25,6 +25,7 @@ pub mod control_socket;
 pub mod distribution;
 pub mod doctor;
 pub mod family;
+pub mod fanotify;
 pub mod file_blocks;
 pub mod firewall;
 pub mod fuse_cache;

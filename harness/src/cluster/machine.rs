@@ -47,10 +47,10 @@ pub enum NodeAction {
     End(String),
     /// Syncs its disk, if it has one of its own.
     Sync,
-    /// Sends [`Request::WatchFiles`], if it has a disk of its own.
-    WatchFiles,
-    /// Sends [`Request::CountChanges`], if it has a disk of its own.
-    CountChanges,
+    /// Sends [`Request::BeginLoad`], if it has a disk of its own.
+    BeginLoad,
+    /// Sends [`Request::ReportDiskUse`], if it has a disk of its own.
+    ReportDiskUse,
 }
 
 /// Runs the processes of one node.
@@ -157,9 +157,11 @@ impl LocalNode {
         let launch = self.adapter.launch(&self.places, self.node, joining)?;
         self.write(launch.files).context(|| name.clone())?;
         let (mut program, mut args) = (launch.program, launch.args);
+        // The helper has to see the launcher's mounts before the node writes to them.
+        let launcher_stops = self.is_formatted && !launch.launcher.is_empty();
         if !launch.launcher.is_empty() {
-            let own =
-                ["host", "node"].into_iter().chain(launch.launcher.iter().map(String::as_str));
+            let own = ["host", "node"].into_iter().chain(launcher_stops.then_some("--stop"));
+            let own = own.chain(launch.launcher.iter().map(String::as_str));
             let wrapped = std::mem::replace(&mut program, raftq().into());
             args.splice(..0, own.chain(["--"]).map(Into::into).chain([wrapped.into()]));
         }
@@ -177,7 +179,7 @@ impl LocalNode {
         let Some(helper) = &mut self.helper else {
             return ProcessTree::spawn(launch).map(|family| self.family = Some(family));
         };
-        let family = ProcessTree::spawn(helper.gate(launch, self.is_formatted))?;
+        let family = ProcessTree::spawn(helper.gate(launch, self.is_formatted, launcher_stops))?;
         family.await_stop()?;
         helper.ask(&Request::Adopt(family.pids()))?;
         self.family.insert(family).resume().map(drop)
@@ -275,11 +277,11 @@ impl Machine for LocalNode {
             }
             NodeAction::End(rule) => return self.ask(&Request::End(rule.clone())),
             NodeAction::Sync if self.is_formatted => return self.ask(&Request::Sync),
-            NodeAction::WatchFiles if self.is_formatted => return self.ask(&Request::WatchFiles),
-            NodeAction::CountChanges if self.helper.is_some() && self.adapter.disk().is_some() => {
-                return self.ask(&Request::CountChanges);
+            NodeAction::BeginLoad if self.is_formatted => return self.ask(&Request::BeginLoad),
+            NodeAction::ReportDiskUse if self.helper.is_some() && self.adapter.disk().is_some() => {
+                return self.ask(&Request::ReportDiskUse);
             }
-            NodeAction::Sync | NodeAction::WatchFiles | NodeAction::CountChanges => {}
+            NodeAction::Sync | NodeAction::BeginLoad | NodeAction::ReportDiskUse => {}
         }
         Ok(Observed::DONE)
     }

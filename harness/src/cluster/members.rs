@@ -159,7 +159,8 @@ impl Cluster {
         start()?;
         let since = format!("the start of {}", self.name(i));
         self.wait_until_agreed(self.adapter.start_within(), &since)?;
-        self.node(i).sync_after_start()
+        self.node(i).sync_after_start()?;
+        self.node(i).begin_load()
     }
 
     /// Removes a node, deletes its data and adds it again, as when a lost machine is replaced.

@@ -414,9 +414,9 @@ impl Cluster {
         self.node(i).end(rule, &joining)
     }
 
-    /// Begins to look for data that the nodes keep outside their disks.
-    pub fn watch_files(&self) -> Result<()> {
-        (0..self.size()).try_for_each(|i| self.node(i).watch_files())
+    /// What the nodes have written outside their disks so far is no data of the load.
+    pub fn begin_load(&self) -> Result<()> {
+        (0..self.size()).try_for_each(|i| self.node(i).begin_load())
     }
 
     /// How node `i` has used its disk from the last call until a power failure, if one came.

@@ -228,10 +228,10 @@ impl Node {
         Ok(())
     }
 
-    /// Begins to look for data outside its disk.
-    pub(super) fn watch_files(&mut self) -> Result<()> {
+    /// What it has written outside its disk so far is no data of the load.
+    pub(super) fn begin_load(&mut self) -> Result<()> {
         if self.adapter.disk().is_some() {
-            self.machine.act(&NodeAction::WatchFiles)?;
+            self.machine.act(&NodeAction::BeginLoad)?;
         }
         Ok(())
     }
@@ -241,7 +241,7 @@ impl Node {
         if self.adapter.disk().is_none() {
             return Ok(None);
         }
-        Ok(match self.machine.act(&NodeAction::CountChanges)? {
+        Ok(match self.machine.act(&NodeAction::ReportDiskUse)? {
             Observed::Disk(DiskReport::Affected(count)) => Some(DiskUse::Changes(count)),
             Observed::Missed(what) => Some(DiskUse::Bypassed(what)),
             _ => None,

@@ -1,33 +1,18 @@
 //! Power failures that do not reach a node's data.
 
 use super::{must_end, scenario};
+use fastrand::Rng;
 use raftq_harness::owner::Scratch;
 use raftq_testkit::experiment::{Ran, run_text};
+use serde_json::json;
 use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
 
 const ETCD: &str = include_str!("../../../adapters/etcd/adapter.yaml");
 const EMBEDDED: &str = include_str!("../../../adapters/embedded/adapter.yaml");
-
-/// Changes a file again and again, in the way that its first argument names.
-const WRITER: &str = r#"
-import mmap, os, sys, time
-way, path = sys.argv[1:]
-file = open(path, "ab" if way == "logs" else "a+b", buffering=0)
-file.write(b"1")
-if way in ("reads", "renames"):
-    os.pread(file.fileno(), 1, 0)
-while True:
-    if way == "maps":
-        mapped = mmap.mmap(file.fileno(), 1)
-        mapped[0] = 2
-    elif way == "renames":
-        with open(path + ".new", "wb") as new:
-            new.write(b"1")
-        os.rename(path + ".new", path)
-    else:
-        file.write(b"1")
-    time.sleep(0.01)
-"#;
+const SCRIPT: &str =
+    concat!(env!("CARGO_MANIFEST_DIR"), "/tests/systems/host_faults/data_outside.py");
 
 fn cut_power(directory: &Scratch, adapter: &str) -> Ran {
     let path = directory.path().join("adapter.yaml");
@@ -54,17 +39,175 @@ fn a_loss_of_data_that_was_never_on_the_disk_is_explained() {
     must_end(&ran, 1, "undecided run          the power failure of n1 could lose no data");
 }
 
-#[test]
-fn a_file_outside_is_data_if_the_node_uses_it_again() {
-    for (way, code) in [("logs", 0), ("reads", 2), ("maps", 2), ("renames", 2)] {
-        let directory = Scratch::new("rqunit").expect("a directory");
-        let [script, file] = ["writer.py", "state"].map(|name| directory.path().join(name));
-        fs::write(&script, WRITER).expect("it is written");
-        let (script, file) = (script.display(), file.display());
-        let sidecar = format!("sidecars: [{{ command: [python3, -IS, {script}, {way}, {file}] }}]");
-        let adapter = EMBEDDED.replace("join_args:", &format!("{sidecar}\n  join_args:"));
-        let ran = cut_power(&directory, &adapter);
-        assert_eq!(ran.code, Some(code), "{way}: {}", ran.said());
-        assert_eq!(ran.said().contains(&format!("did not reach `{file}`")), code == 2, "{way}");
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Place {
+    Directory,
+    Ramfs,
+    Fuse,
+    /// The node runs as another user, and root may not enter.
+    FuseOfUser,
+    /// The launcher makes the node's mounts.
+    PrivateTmp,
+    /// The node makes them itself.
+    Unshared,
+}
+
+const PLACES: [Place; 6] = {
+    use Place::{Directory, Fuse, FuseOfUser, PrivateTmp, Ramfs, Unshared};
+    [Directory, Ramfs, Fuse, FuseOfUser, PrivateTmp, Unshared]
+};
+
+const CHANGES: [&str; 4] = ["append", "append_and_keep_open", "replace", "map_and_change"];
+const USES: [&str; 3] = ["read", "map_to_read", "map_briefly"];
+
+/// What a node does with one file outside its disk.
+#[derive(Debug)]
+struct Case {
+    place: Place,
+    is_text: bool,
+    /// The orders after each start, and the fault that follows them.
+    starts: Vec<(Vec<&'static str>, Option<&'static str>)>,
+}
+
+/// Dropping it removes the mount.
+struct Mounted(PathBuf);
+
+impl Drop for Mounted {
+    fn drop(&mut self) {
+        let _ = nix::mount::umount2(&self.0, nix::mount::MntFlags::MNT_DETACH);
     }
+}
+
+impl Case {
+    fn draw(seed: u64) -> Self {
+        let mut rng = Rng::with_seed(seed);
+        let (place, is_text) = (PLACES[seed as usize % PLACES.len()], rng.bool());
+        let count = rng.usize(2..=4);
+        let start = |number| {
+            let fault = rng.choice(["crash", "power_failure", "power_failure"]);
+            let fault = if number + 2 == count { Some("power_failure") } else { fault };
+            let orders = [(rng.choice(USES), rng.bool()), (rng.choice(CHANGES), rng.u8(..3) > 0)];
+            let orders = orders.into_iter().filter_map(|(it, is_due)| it.filter(|_| is_due));
+            (orders.collect(), fault.filter(|_| number + 1 < count))
+        };
+        Self { place, is_text, starts: (0..count).map(start).collect() }
+    }
+
+    /// Whether the run has to be undecided, and whether it may be.
+    fn expected(&self) -> (bool, bool) {
+        // Each is a pair, too: for certain, and possibly.
+        let [mut changed, mut survived, mut doubt] = [(false, false); 3];
+        for (number, (orders, fault)) in self.starts.iter().enumerate() {
+            for &order in orders {
+                let reads = ["read", "map_to_read"].contains(&order);
+                let maps = ["map_briefly", "map_and_change"].contains(&order);
+                // A mapping of text that ends soon looks like the opening of a log.
+                let lasts = order == "map_and_change" && fault.is_none();
+                doubt.0 |= survived.0 && (reads || maps && (lasts || !self.is_text));
+                doubt.1 |= survived.1 && order != "replace" && (reads || maps || !self.is_text);
+                if order == "replace" {
+                    survived = (false, false);
+                }
+                // Mounts that a node makes at a restart are found a little later.
+                let is_watched = self.place != Place::Unshared || number == 0;
+                changed.0 |= CHANGES.contains(&order) && is_watched;
+                changed.0 &= order != "replace" || is_watched;
+                changed.1 |= CHANGES.contains(&order) || maps;
+            }
+            if *fault == Some("power_failure") {
+                survived = (survived.0 | changed.0, survived.1 | changed.1);
+                doubt.1 |= changed.1 && self.place == Place::FuseOfUser;
+            }
+        }
+        doubt
+    }
+
+    fn mount(&self, at: &Path) -> Option<Mounted> {
+        let command = match self.place {
+            Place::Ramfs => "mount -t ramfs none $0",
+            Place::Fuse => "mkdir $0.below && bindfs $0.below $0",
+            Place::FuseOfUser => {
+                "mkdir -m 777 $0.below && chmod 755 $0/.. && caps=+sys_admin,+dac_override && \
+                 setpriv --reuid 65534 --regid 65534 --clear-groups --inh-caps $caps \
+                 --ambient-caps $caps bindfs --no-allow-other $0.below $0"
+            }
+            _ => return None,
+        };
+        let status = Command::new("sh").args(["-c", command]).arg(at).status();
+        assert!(status.expect("a shell").success(), "{command}");
+        Some(Mounted(at.into()))
+    }
+
+    fn run(&self) -> Ran {
+        let directory = Scratch::new("rqunit").expect("a directory");
+        let (files, path) = (directory.path().join("files"), directory.path().join("adapter.yaml"));
+        fs::create_dir(&files).expect("it is made");
+        let _mounted = self.mount(&files);
+        let setup = json!({
+            "directory": directory.path(),
+            "file": files.join("state"),
+            "is_text": self.is_text,
+            "is_nobody": self.place == Place::FuseOfUser,
+            "unshares": self.place == Place::Unshared,
+        });
+        let words = ["-IS", SCRIPT, "node", &setup.to_string(), "{{ raftq }}"];
+        let args: Vec<String> = words.iter().map(|it| format!("\n    - {}", json!(it))).collect();
+        let private = self.place == Place::PrivateTmp;
+        let node = format!("program: python3\n  private_tmp: {private}\n  args:{}", args.concat());
+        let adapter = EMBEDDED.replace("program: \"{{ raftq }}\"\n  args:", &node);
+        fs::write(&path, adapter).expect("it is written");
+        let mut steps = Vec::new();
+        for (orders, fault) in &self.starts {
+            let tell = format!("python3 -IS {SCRIPT} tell {}", orders.join(" "));
+            for action in [json!({ "command": tell })].into_iter().chain(fault.map(|it| json!(it)))
+            {
+                steps.push(json!({ "node": "n1", "do": action, "for": "10ms" }));
+                steps.push(json!({ "until": "done" }));
+            }
+        }
+        let cluster = format!("adapter: {}, nodes: 1", path.display());
+        run_text(&scenario(&cluster, &format!("steps: {}\nchecks: [recovers]", json!(steps))), &[])
+    }
+}
+
+/// `RAFTQ_DATA_OUTSIDE=500` tries more seeds.
+#[test]
+fn a_file_outside_is_data_if_the_node_uses_it_after_a_power_failure() {
+    let count = std::env::var("RAFTQ_DATA_OUTSIDE").map_or(12, |it| it.parse().expect("a number"));
+    let (mut held, mut undecided) = (0, 0);
+    for seed in 0..count {
+        let case = Case::draw(seed);
+        let (ran, (must, may)) = (case.run(), case.expected());
+        let words = ["/files/state`, which the node had changed", "(root cannot open"];
+        let has_doubt = words.iter().any(|it| ran.said().contains(it));
+        let is_right =
+            if has_doubt { may && ran.code == Some(2) } else { !must && ran.code == Some(0) };
+        assert!(is_right, "seed {seed}: {case:?}\n{}", ran.said());
+        (held, undecided) = (held + u64::from(!may), undecided + u64::from(must));
+    }
+    println!("of {count} runs, {held} had to hold, and {undecided} had to be undecided");
+    assert!(held > 0 && undecided > 0, "the seeds have only one kind of case");
+}
+
+#[test]
+fn more_changed_files_than_raftq_can_follow_are_a_doubt() {
+    let starts = vec![(vec!["scatter"], Some("power_failure")), (vec![], None)];
+    let ran = Case { place: Place::Directory, is_text: true, starts }.run();
+    must_end(&ran, 2, "it changed more than 256, such as");
+}
+
+#[test]
+fn a_user_may_read_a_log_during_the_run() {
+    let directory = Scratch::new("rqunit").expect("a directory");
+    let log = directory.path().join("log").display().to_string();
+    let sidecar = format!(
+        "sidecars: [{{ command: [sh, -c, 'while :; do date >>{log}; sleep 0.01; done'] }}]"
+    );
+    let adapter = EMBEDDED.replace("join_args:", &format!("{sidecar}\n  join_args:"));
+    let mut reader = Command::new("sh");
+    reader.args(["-c", "while :; do cat $0 >/dev/null 2>&1; sleep 0.01; done", &log]);
+    let mut reader = reader.spawn().expect("a shell");
+    let ran = cut_power(&directory, &adapter);
+    reader.kill().and_then(|()| reader.wait()).expect("it ends");
+    assert!(ran.code == Some(0) && Path::new(&log).exists(), "{}", ran.said());
 }

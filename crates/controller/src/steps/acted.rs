@@ -48,7 +48,9 @@ impl Controller {
                 return Ok(());
             }
             Some(Act::Rule(..)) if is_left_out => "was left out, as it had no nodes",
-            _ if is_left_out => "was left out, as it had no nodes that were up and not paused",
+            _ if is_left_out => {
+                "was left out, as its nodes were down, paused or busy; `until: done` waits for them"
+            }
             Some(Act::Rule(rule, _)) if !self.records[self.steps.rules[rule]].totals.has_acted => {
                 "acted on no packet"
             }

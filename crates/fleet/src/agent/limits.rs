@@ -184,8 +184,8 @@ impl Allowed {
             NodeAction::End(_) => return Ok(()),
             NodeAction::Wipe
             | NodeAction::Sync
-            | NodeAction::WatchFiles
-            | NodeAction::CountChanges => {
+            | NodeAction::BeginLoad
+            | NodeAction::ReportDiskUse => {
                 return self.program();
             }
         })

@@ -11,6 +11,7 @@ mod tree;
 pub(crate) use tree::{release, remove};
 
 use raftq_common::error::{Context, Error, Result};
+use raftq_common::mounts::{self, Mount};
 use raftq_common::process::Stat;
 use raftq_kernel::net::container;
 use raftq_kernel::recovery::undo::{Change, ProcessId, Recorded, put_back};
@@ -30,17 +31,14 @@ pub struct Hierarchy {
 impl Hierarchy {
     /// The one that has this controller.
     pub fn of(controller: &'static str) -> Result<Self> {
-        let mounts = fs::read_to_string("/proc/self/mounts").unwrap_or_default();
-        let mut all: Vec<Self> = mounts
-            .lines()
-            .filter_map(|line| match line.split(' ').collect::<Vec<_>>()[..] {
-                [_, at, "cgroup2", ..] => Some(Self { mount: at.into(), controller: "" }),
-                [_, at, "cgroup", options, ..] if options.split(',').any(|it| it == controller) => {
-                    Some(Self { mount: at.into(), controller })
-                }
-                _ => None,
-            })
-            .collect();
+        let hierarchy = |Mount { at, kind, options, .. }| match kind.as_str() {
+            "cgroup2" => Some(Self { mount: at, controller: "" }),
+            "cgroup" if options.iter().any(|it| it == controller) => {
+                Some(Self { mount: at, controller })
+            }
+            _ => None,
+        };
+        let mut all: Vec<Self> = mounts::own().into_iter().filter_map(hierarchy).collect();
         // Version 2 can always freeze, and its frozen processes can be killed.
         all.sort_by_key(|one| one.is_v2() != (controller == "freezer"));
         let missing =

@@ -6,7 +6,7 @@
 
 use nix::libc::{self, c_long};
 use raftq_common::clock::wait_for;
-use raftq_common::process;
+use raftq_common::{mounts, process};
 use std::fs::File;
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
@@ -59,9 +59,7 @@ pub(super) fn has_mapped(thread: u32, file: MappedFile) -> bool {
 
 /// Whether a process has a mount of this device.
 pub(super) fn has_mounted(thread: u32, device: u64) -> bool {
-    let wanted = format!("{}:{}", libc::major(device), libc::minor(device));
-    let mounts = process::read(thread, "mountinfo").unwrap_or_default();
-    mounts.lines().any(|line| line.split(' ').nth(2) == Some(&wanted))
+    mounts::of(thread).unwrap_or_default().iter().any(|mount| mount.device == device)
 }
 
 /// Its number and its first arguments, by `proc_pid_syscall(5)`.

@@ -14,7 +14,7 @@
 //!   writes.rs     writes;  torn.rs  the parts of them that survive it
 //!   unsynced.rs   pages, and those that a failed sync has not written
 //!   syncfs.rs     notices `syncfs`
-//! outside.rs    data that the node keeps elsewhere
+//! data_outside.rs  data that the node keeps on its other mounts (other_mounts.rs)
 //! ```
 //!
 //! `hang` blocks operations in the layer and does not freeze the file system, which would stay
@@ -23,6 +23,7 @@
 mod auto_da_alloc;
 mod cache;
 mod caller;
+mod data_outside;
 mod device;
 mod faults;
 mod file_state;
@@ -32,7 +33,7 @@ mod last_operations;
 mod layer;
 mod mounted;
 mod names;
-mod outside;
+mod other_mounts;
 mod passthrough;
 mod reads_writes;
 mod sweep;
@@ -43,6 +44,7 @@ mod unsynced;
 mod writes;
 
 use crate::lock;
+use data_outside::{DataOutside, not_watched};
 use device::Device;
 use faults::Faults;
 use fuser::INodeNo;
@@ -51,13 +53,13 @@ use names::Names;
 use nix::libc::O_TMPFILE;
 use nix::mount::{MsFlags, mount, umount};
 use nix::sched::{CloneFlags, unshare};
-use outside::Outside;
 use raftq_common::clock::{since, wait_for};
 use raftq_common::disk_report::DiskReport;
 use raftq_common::error::{Context, Error, Result};
 use raftq_common::host_fault::{Damage, DiskPlan, FileSystem, IoFault};
 use raftq_common::process::{self, Signal};
 use raftq_core::rules::host_faults::Observed;
+use raftq_kernel::family::Family;
 use raftq_kernel::loop_device;
 use rustix::fs::{FallocateFlags, fallocate, syncfs};
 use std::collections::BTreeMap;
@@ -108,7 +110,7 @@ pub(crate) struct Disk {
     /// How many changes the layer had counted at the first power failure.
     changes_before_failure: Option<u64>,
     has_lost_power: bool,
-    outside: Option<io::Result<Outside>>,
+    outside: io::Result<DataOutside>,
 }
 
 impl Disk {
@@ -135,7 +137,7 @@ impl Disk {
             filled_by: BTreeMap::new(),
             changes_before_failure: None,
             has_lost_power: false,
-            outside: None,
+            outside: DataOutside::new(),
         };
         disk.format().map(|()| disk)
     }
@@ -174,7 +176,6 @@ impl Disk {
     pub(crate) fn prepare(&mut self, files: &[(PathBuf, String)]) -> io::Result<()> {
         let root = self.root().map_err(io::Error::other)?;
         self.faults.set_released(false);
-        self.outside = self.outside.take().map(|it| it.and_then(Outside::restart));
         for (path, text) in files {
             let path = root.join(path.strip_prefix(&self.directory).unwrap_or(path));
             // The disk may be full by now.
@@ -215,28 +216,31 @@ impl Disk {
         }
     }
 
-    /// Begins to look for data that these processes keep elsewhere.
-    pub(crate) fn watch_files(&mut self, processes: &[u32]) {
-        let disk = self.device.file.metadata();
-        self.outside = Some(disk.and_then(|it| Outside::watch(processes, it.rdev())));
-        self.has_lost_power = false;
+    /// These processes are about to run the node's program.
+    pub(crate) fn start(&mut self, node: &Family) -> io::Result<()> {
+        let layer = self.layer.as_ref().map(|it| it.below.device);
+        let devices = layer.into_iter().chain([self.device.file.metadata()?.rdev()]).collect();
+        if let Ok(outside) = &self.outside {
+            outside.start(node, devices);
+        }
+        Ok(())
     }
 
-    /// Responds to `Request::CountChanges` for a node with these processes.
-    pub(crate) fn take_changes(&mut self, processes: &[u32]) -> Observed {
+    /// Responds to `Request::BeginLoad`.
+    pub(crate) fn begin_load(&self) {
+        self.outside.iter().for_each(DataOutside::begin_load);
+    }
+
+    /// Responds to `Request::ReportDiskUse`.
+    pub(crate) fn report_use(&mut self) -> Observed {
         self.faults.take_changes();
         let count = self.changes_before_failure.take().map(DiskReport::Affected);
-        let has_lost_power = std::mem::take(&mut self.has_lost_power);
-        match self.outside.take_if(|_| has_lost_power).map(|it| it?.data(processes)) {
-            Some(Ok(Some(path))) => Observed::Missed(format!(
-                "did not reach `{}`, which the node had changed, and used again after a restart",
-                path.to_string_lossy().trim_end_matches(REMOVED).trim_end().escape_debug()
-            )),
-            Some(Err(e)) => Observed::Missed(format!(
-                "may not have reached its data: fanotify cannot watch its other files ({e})"
-            )),
-            Some(Ok(None)) | None => count.map_or(Observed::DONE, Observed::Disk),
-        }
+        let doubt = match &self.outside {
+            _ if !std::mem::take(&mut self.has_lost_power) => None,
+            Ok(outside) => outside.doubt(),
+            Err(e) => Some(not_watched(&format!("fanotify: {e}"))),
+        };
+        doubt.map(Observed::Missed).or(count.map(Observed::Disk)).unwrap_or(Observed::DONE)
     }
 
     /// Drops what was not synced, except for parts that this seed chooses. The node has ended.
@@ -286,6 +290,7 @@ impl Disk {
             remarks.extend(tearing.map(|it| it.keep_parts(root, writes)).transpose()?);
             Ok(())
         })?;
+        self.outside.iter().for_each(DataOutside::lose_power);
         Ok((!remarks.is_empty()).then(|| remarks.join("; ")))
     }
 

@@ -6,6 +6,7 @@
 use super::runtimes::running;
 use super::site::Site;
 use super::units;
+use raftq_common::mounts;
 use raftq_common::text::shown;
 use raftq_core::rules::table::Node;
 use raftq_discover::kubernetes;
@@ -45,14 +46,13 @@ pub(super) fn here(site: &Site, node: usize) -> Option<String> {
     let is_pod = container.runtime == Runtime::Kubernetes;
     // The first process of a pod is only a placeholder.
     pids.extend((!is_pod).then_some(container.pid));
-    let process = format!("/proc/{}", pids.first()?);
-    let mountinfo = fs::read(format!("{process}/mountinfo")).ok()?;
+    let (process, mounts) = (format!("/proc/{}", pids.first()?), mounts::of(*pids.first()?)?);
     let written: Vec<PathBuf> = pids.into_iter().flat_map(written_files).collect();
     let has_files = |at: &Path| {
         let entries = fs::read_dir(format!("{process}/root{}", at.display()));
         entries.is_ok_and(|mut entries| entries.next().is_some())
     };
-    of_data(&String::from_utf8_lossy(&mountinfo), is_pod, &written, has_files)
+    of_data(mounts, is_pod, &written, has_files)
 }
 
 /// What the manifest of a pod shows, if the API can be asked for it.
@@ -101,12 +101,12 @@ fn written_files(pid: u32) -> impl Iterator<Item = PathBuf> {
 }
 
 fn of_data(
-    mountinfo: &str,
+    mounts: Vec<mounts::Mount>,
     is_pod: bool,
     written: &[PathBuf],
     has_files: impl Fn(&Path) -> bool,
 ) -> Option<String> {
-    let mounts: Vec<Mount> = mountinfo.lines().filter_map(|line| mount(line, is_pod)).collect();
+    let mounts: Vec<Mount> = mounts.into_iter().filter_map(|it| writable(it, is_pod)).collect();
     let lost = |path: &Path, mount: &Mount| {
         Some(format!("its data in {} is {}", shown(&path.to_string_lossy()), mount.volatile?))
     };
@@ -127,19 +127,17 @@ fn of_data(
         .or_else(|| (is_pod && written.is_empty() && used.is_empty()).then(|| NO_VOLUME.into()))
 }
 
-fn mount(line: &str, is_pod: bool) -> Option<Mount> {
-    let (own, kind) = line.split_once(" - ")?;
-    let mut fields = own.split(' ').skip(3);
-    let (root, at, options) = (fields.next()?, fields.next()?, fields.next()?);
+fn writable(mount: mounts::Mount, is_pod: bool) -> Option<Mount> {
+    let (root, at) = (mount.root.to_string_lossy(), mount.at);
     // A directory of the host's own tmpfs has another root, and outlasts the container.
-    let volatile = if root == "/" && matches!(kind.split(' ').next()?, "tmpfs" | "ramfs") {
+    let volatile = if root == "/" && matches!(mount.kind.as_str(), "tmpfs" | "ramfs") {
         Some("in memory (tmpfs)")
     } else {
         // containerd makes the volumes of an image for each container.
-        (is_pod && (at == "/" || root.contains(".cri/containers/")))
+        (is_pod && (at == Path::new("/") || root.contains(".cri/containers/")))
             .then_some("on no volume of its pod")
     };
-    options.starts_with("rw").then(|| Mount { at: at.replace("\\040", " ").into(), volatile })
+    mount.is_writable.then_some(Mount { at, volatile })
 }
 
 #[cfg(test)]
@@ -167,7 +165,7 @@ mod tests {
             let mounts = ["/ / rw - overlay", "/ /dev rw - tmpfs", mount];
             let mountinfo = mounts.map(|it| format!("2 1 0:9 {it} none rw")).join("\n");
             let written = Vec::from_iter(file.map(PathBuf::from));
-            let loss = of_data(&mountinfo, is_pod, &written, |_| true);
+            let loss = of_data(mounts::parse(mountinfo.as_bytes()), is_pod, &written, |_| true);
             assert_eq!(loss.is_some(), is_lost, "{mount}, {file:?}: {loss:?}");
         }
     }

@@ -232,8 +232,8 @@ impl Foreign {
             NodeAction::Start(_)
             | NodeAction::Wipe
             | NodeAction::Sync
-            | NodeAction::WatchFiles
-            | NodeAction::CountChanges => Err("raftq did not start it".into()),
+            | NodeAction::BeginLoad
+            | NodeAction::ReportDiskUse => Err("raftq did not start it".into()),
             NodeAction::Pause => {
                 match self.watchdog(&site.nodes[node]).filter(|_| !claim.is_disposable()) {
                     Some(why) => Err(format!("{why}, and --disposable is not given")),

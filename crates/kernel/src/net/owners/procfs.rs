@@ -4,6 +4,7 @@
 //! holds nothing. Only what the leader of a process holds is seen, not the sockets of a thread with
 //! a descriptor table of its own, nor those that exist only inside an `io_uring`.
 
+use raftq_common::mounts::{self, Mount};
 use std::fs;
 use std::io;
 use std::os::unix::fs::MetadataExt;
@@ -98,15 +99,10 @@ fn cgroup_path(pid: u32) -> Option<String> {
     text.lines().find_map(|line| line.strip_prefix("0::")).map(str::to_owned)
 }
 
-/// Where the root of cgroup v2 is mounted (proc(5), mountinfo: root is field 4, target field 5).
+/// Where the root of cgroup v2 is mounted.
 fn cgroup_mount() -> Option<PathBuf> {
-    let text = fs::read_to_string("/proc/self/mountinfo").ok()?;
-    text.lines().find_map(|line| {
-        let (mount, kind) = line.split_once(" - ")?;
-        let mut fields = mount.split(' ').skip(3);
-        let (root, target) = (fields.next()?, fields.next()?);
-        (kind.starts_with("cgroup2 ") && root == "/").then(|| PathBuf::from(target))
-    })
+    let is_root = |it: &Mount| it.kind == "cgroup2" && it.root == Path::new("/");
+    mounts::own().into_iter().find(is_root).map(|it| it.at)
 }
 
 #[cfg(test)]

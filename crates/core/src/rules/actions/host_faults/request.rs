@@ -54,12 +54,12 @@ pub enum Request {
     Thaw,
     /// Write all that is on the disk through, as `sync` does.
     Sync,
-    /// Look for data that the node keeps outside its disk, from now on.
-    WatchFiles,
+    /// The node has started. What it has written outside its disk so far is no data of the load.
+    BeginLoad,
     /// Count the node's changes of its disk from now on. If the disk has lost its power since the
     /// last such request, the response has the count until the first time, or names data that was
     /// found outside.
-    CountChanges,
+    ReportDiskUse,
 }
 
 /// What a helper reports without being asked.

@@ -1,0 +1,91 @@
+//! The mounts of a process, by `proc_pid_mountinfo(5)`.
+
+use rustix::fs::makedev;
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStringExt;
+use std::path::PathBuf;
+
+/// One line of `mountinfo`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Mount {
+    /// No other mount of any namespace has this number at the same time.
+    pub id: u64,
+    /// The device of its file system.
+    pub device: u64,
+    /// The directory of that file system which it shows.
+    pub root: PathBuf,
+    /// The mount point, as the process sees it.
+    pub at: PathBuf,
+    /// Whether files can be changed through it.
+    pub is_writable: bool,
+    /// The type of the file system, such as `ext4`.
+    pub kind: String,
+    /// The options of the file system.
+    pub options: Vec<String>,
+}
+
+/// The mounts of a process; `None` if it has ended. One on top of another comes after it.
+#[must_use]
+pub fn of(pid: u32) -> Option<Vec<Mount>> {
+    std::fs::read(format!("/proc/{pid}/mountinfo")).ok().map(|text| parse(&text))
+}
+
+/// The mounts of this process.
+#[must_use]
+pub fn own() -> Vec<Mount> {
+    parse(&std::fs::read("/proc/self/mountinfo").unwrap_or_default())
+}
+
+/// The mounts in the contents of a `mountinfo`.
+#[must_use]
+pub fn parse(text: &[u8]) -> Vec<Mount> {
+    text.split(|byte| *byte == b'\n').filter_map(parse_line).collect()
+}
+
+fn parse_line(line: &[u8]) -> Option<Mount> {
+    let fields: Vec<&[u8]> = line.split(|byte| *byte == b' ').collect();
+    let [id, _, device, root, at, flags, ref rest @ ..] = fields[..] else { return None };
+    let [_, kind, _, options] = *rest.last_chunk()?;
+    let text = String::from_utf8_lossy;
+    let (major, minor) = str::from_utf8(device).ok()?.split_once(':')?;
+    Some(Mount {
+        id: text(id).parse().ok()?,
+        device: makedev(major.parse().ok()?, minor.parse().ok()?),
+        root: path(root),
+        at: path(at),
+        is_writable: flags.starts_with(b"rw"),
+        kind: text(kind).into_owned(),
+        options: text(options).split(',').map(str::to_owned).collect(),
+    })
+}
+
+/// The kernel writes white space and backslashes as a backslash and three octal digits.
+fn path(field: &[u8]) -> PathBuf {
+    let mut parts = field.split(|byte| *byte == b'\\');
+    let mut bytes = parts.next().unwrap_or_default().to_vec();
+    for (digits, rest) in parts.filter_map(|part| part.split_at_checked(3)) {
+        bytes.extend(u8::from_str_radix(&String::from_utf8_lossy(digits), 8));
+        bytes.extend(rest);
+    }
+    OsString::from_vec(bytes).into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_path_may_have_any_bytes_and_a_source_may_be_empty() {
+        let text = b"2 1 7:3 /a\\134b /my\\040\xff ro,noatime shared:1 master:2 - fuse.x  rw,k=1\n";
+        let expected = Mount {
+            id: 2,
+            device: makedev(7, 3),
+            root: "/a\\b".into(),
+            at: OsString::from_vec(b"/my \xff".to_vec()).into(),
+            is_writable: false,
+            kind: "fuse.x".into(),
+            options: vec!["rw".into(), "k=1".into()],
+        };
+        assert_eq!(parse(text), [expected]);
+    }
+}

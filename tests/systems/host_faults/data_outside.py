@@ -1,0 +1,96 @@
+"""A node of `data_outside.rs`, with a file outside its disk.
+
+node SETUP PROGRAM...  writes and reads its settings, starts a server for orders, and becomes PROGRAM
+tell ORDER...          lets that server do something with the file
+"""
+
+import ctypes
+import json
+import mmap
+import os
+import socket
+import sys
+import time
+from pathlib import Path
+
+ADDRESS = "\0orders"
+NOBODY = 65534
+CLONE_NEWNS = 0x20000
+kept = []
+
+
+def obey(order, path, line):
+    if order == "append":
+        with path.open("ab") as file:
+            file.write(line)
+    elif order == "append_and_keep_open":
+        kept.append(os.open(path, os.O_RDWR | os.O_APPEND))
+        os.write(kept[-1], line)
+    elif order == "replace":
+        new = path.with_suffix(".new")
+        new.write_bytes(line * 2)
+        new.rename(path)
+    elif order == "read":
+        path.read_bytes()
+    elif order == "map_to_read":
+        with path.open("rb") as file:
+            mmap.mmap(file.fileno(), 1, access=mmap.ACCESS_READ).close()
+    elif order in ("map_briefly", "map_and_change"):
+        with path.open("r+b") as file:
+            mapped = mmap.mmap(file.fileno(), 1)
+        if order == "map_and_change":
+            mapped[0] += 1
+            kept.append(mapped)
+    elif order == "scatter":
+        for number in range(300):
+            path.with_name(f"{number}").write_bytes(line)
+    else:
+        raise ValueError(order)
+
+
+def serve(setup, ready):
+    if setup["unshares"] and ctypes.CDLL(None).unshare(CLONE_NEWNS) != 0:
+        raise OSError("unshare")
+    if setup["is_nobody"]:
+        os.setgid(NOBODY)
+        os.setuid(NOBODY)
+    path, line = Path(setup["file"]), b"a line\n" if setup["is_text"] else b"a\0record"
+    if not path.exists():
+        path.write_bytes(line)
+    server = socket.socket(socket.AF_UNIX)
+    server.bind(ADDRESS)
+    server.listen()
+    os.close(ready)
+    while True:
+        with server.accept()[0] as client:
+            for order in client.recv(4096).decode().split():
+                obey(order, path, line)
+            client.send(b"done")
+
+
+def start(setup, program):
+    for name, text in (("settings", "always the same"), ("node.pid", str(os.getpid()))):
+        path = Path(setup["directory"], name)
+        if path.exists():
+            path.read_text()
+        path.write_text(text)
+    waiting, ready = os.pipe()
+    if os.fork() == 0:
+        serve(setup, ready)
+    os.close(ready)
+    os.read(waiting, 1)
+    os.execv(program[0], program)
+
+
+def tell(orders):
+    client = socket.socket(socket.AF_UNIX)
+    while client.connect_ex(ADDRESS) != 0:
+        time.sleep(0.01)
+    client.send(" ".join(orders).encode() + b"\n")
+    sys.exit(client.recv(4) != b"done")
+
+
+if sys.argv[1] == "node":
+    start(json.loads(sys.argv[2]), sys.argv[3:])
+else:
+    tell(sys.argv[2:])
