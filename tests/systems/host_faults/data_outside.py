@@ -1,6 +1,6 @@
 """A node of `data_outside.rs`, with a file outside its disk.
 
-node SETUP PROGRAM...  writes and reads its settings, starts a server for orders, and becomes PROGRAM
+node SETUP PROGRAM...  rewrites its settings, starts a server for orders, and becomes PROGRAM
 tell ORDER...          lets that server do something with the file
 """
 

@@ -116,7 +116,9 @@ impl Case {
             }
             if *fault == Some("power_failure") {
                 survived = (survived.0 | changed.0, survived.1 | changed.1);
-                doubt.1 |= changed.1 && self.place == Place::FuseOfUser;
+                if [Place::Fuse, Place::FuseOfUser].contains(&self.place) {
+                    doubt = (doubt.0 | changed.0, doubt.1 | changed.1);
+                }
             }
         }
         doubt
@@ -178,7 +180,7 @@ fn a_file_outside_is_data_if_the_node_uses_it_after_a_power_failure() {
     for seed in 0..count {
         let case = Case::draw(seed);
         let (ran, (must, may)) = (case.run(), case.expected());
-        let words = ["/files/state`, which the node had changed", "(root cannot open"];
+        let words = ["/files/state`, which the node had changed", "` is on NFS, SMB or FUSE"];
         let has_doubt = words.iter().any(|it| ran.said().contains(it));
         let is_right =
             if has_doubt { may && ran.code == Some(2) } else { !must && ran.code == Some(0) };

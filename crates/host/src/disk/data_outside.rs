@@ -110,8 +110,9 @@ impl DataOutside {
     /// What the node has written so far belongs to its start, and a later start may write it again.
     pub(super) fn begin_load(&self) {
         let watcher = &mut *lock(&self.watcher);
-        watcher.search();
         watcher.collect();
+        watcher.mounts.forget();
+        watcher.search();
         let changed = std::mem::take(&mut watcher.changed);
         let compared = changed.into_iter().filter_map(|(id, file)| Some((id, checksum(&file)?)));
         watcher.before_load.extend(compared);
@@ -158,7 +159,7 @@ impl Watcher {
     }
 
     fn collect(&mut self) {
-        self.changed.retain(|_, file| file.metadata().is_ok_and(|about| about.nlink() > 0));
+        self.changed.retain(|_, file| !file.metadata().is_ok_and(|about| about.nlink() == 0));
         // A busy node adds events as fast as they are read.
         let waiting = rustix::io::ioctl_fionread(&*self.events).unwrap_or(u64::MAX);
         for _ in 0..waiting / size_of::<fanotify_event_metadata>() as u64 {
@@ -166,9 +167,7 @@ impl Watcher {
                 Err(Errno::EAGAIN) => return,
                 // It was a socket.
                 Err(Errno::ENXIO) => Ok(()),
-                // It was removed from a file system that opens files by their names.
-                Err(Errno::ENOENT | Errno::ESTALE) if !self.awaits_use => Ok(()),
-                Err(e) => Err(io::Error::other(format!("root cannot open one of them: {e}"))),
+                Err(e) => Err(io::Error::other(format!("one of them cannot be opened: {e}"))),
                 Ok((_, None)) => Err(io::Error::other("it changed too many of them at once")),
                 Ok((mask, Some(file))) => self.note(mask, file),
             };
@@ -187,9 +186,10 @@ impl Watcher {
         if mask.intersects(READS | MaskFlags::FAN_OPEN) && !is_opened_by_host(&file)? {
             self.doubt.get_or_insert_with(|| not_reached(&file));
         }
-        let denied = |e| io::Error::other(format!("root cannot open `{}`: {e}", name(&file)));
-        let (about, is_written) =
-            (file.metadata().map_err(denied)?, mask.contains(MaskFlags::FAN_MODIFY));
+        if self.mounts.leave_if_remote(&file)? {
+            return Err(io::Error::other(format!("`{}` is on NFS, SMB or FUSE", name(&file))));
+        }
+        let (about, is_written) = (file.metadata()?, mask.contains(MaskFlags::FAN_MODIFY));
         if !mask.intersects(CHANGES) || !about.is_file() || about.nlink() == 0 || has_no_data(&file)
         {
             return Ok(());

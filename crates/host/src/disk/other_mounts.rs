@@ -6,20 +6,24 @@ use crossbeam_channel::{Sender, bounded};
 use nix::sys::fanotify::{Fanotify, MarkFlags, MaskFlags};
 use raftq_common::mounts::{self, Mount};
 use raftq_common::text::shown;
-use rustix::fs::{CWD, Gid, Uid};
+use rustix::fs::{CWD, Gid, Uid, fstatfs};
 use rustix::thread::{
     CapabilitiesSecureBits, set_capabilities_secure_bits, set_thread_res_gid, set_thread_res_uid,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
+use std::fs::{self, File};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use std::{fs, io};
 
 /// The file systems that store no files.
 const OF_KERNEL: &str = "autofs binfmt_misc bpf cgroup cgroup2 configfs debugfs devpts devtmpfs \
     efivarfs fusectl mqueue nfsd nsfs proc pstore rpc_pipefs securityfs selinuxfs sysfs tracefs";
+
+/// The types of NFS, CIFS, SMB2 and FUSE, by `statfs(2)`.
+const REMOTE: [i128; 4] = [0x6969, 0xff53_4d42, 0xfe53_4d42, 0x6573_5546];
 
 /// How long a mount is waited for. One whose server does not respond is watched from the moment
 /// it does. The node cannot use it before then.
@@ -71,6 +75,23 @@ impl OtherMounts {
         }
         drop(working);
         let _ = done.recv_timeout(RESPONDS_WITHIN);
+    }
+
+    /// Stops watching the mount of this file, if a server has it. That would keep a removed file
+    /// under another name while raftq refers to it, and the node could not remove the directory.
+    pub(super) fn leave_if_remote(&self, file: &File) -> io::Result<bool> {
+        let is_remote = REMOTE.contains(&(i128::from(fstatfs(file)?.f_type) & 0xffff_ffff));
+        if is_remote {
+            let how = MarkFlags::FAN_MARK_REMOVE | MarkFlags::FAN_MARK_MOUNT;
+            // An earlier event may have removed the mark.
+            let _ = self.events.mark(how, CHANGES, file, None::<&str>);
+        }
+        Ok(is_remote)
+    }
+
+    /// Lets `add` take all mounts for new.
+    pub(super) fn forget(&self) {
+        lock(&self.marks).begun.clear();
     }
 
     /// Why a mount is not watched, if so.
