@@ -122,7 +122,13 @@ class Operations:
 
     def read(self, number, offset, length):
         offset, buffer = self._buffer(number, offset, length)
-        return runs(buffer[: os.preadv(self.descriptors[number], [buffer], offset)])
+        descriptor = self.descriptors[number]
+        count = os.preadv(descriptor, [buffer], offset)
+        data = buffer[:count]
+        # A read also ends before a page that has an error. Only the next one reports that.
+        if count < len(buffer) and offset + count < os.fstat(descriptor).st_size:
+            os.preadv(descriptor, [buffer], offset + count)
+        return runs(data)
 
     def write(self, number, offset, length, byte):
         """Returns the offsets at which the data begins and ends."""
