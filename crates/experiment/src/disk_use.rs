@@ -18,7 +18,8 @@ pub(super) fn end(cluster: &Cluster) -> Result<Option<String>, Error> {
     let hint = "let the nodes store their data in `{{ node.data }}`, or use `crash`";
     for (name, used) in &uses {
         if let DiskUse::Bypassed(what) = used {
-            return Ok(Some(format!("the power failure of {name} {what}; {hint}")));
+            let other = "`node.not_data` in the adapter lists files that are no data";
+            return Ok(Some(format!("the power failure of {name} {what}; {hint}; {other}")));
         }
     }
     let names: Vec<&str> = uses.iter().map(|(name, _)| *name).collect();

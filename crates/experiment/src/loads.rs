@@ -261,6 +261,7 @@ fn preflight(run: &Experiment, cluster: &Cluster, limit: Duration) -> Result<(),
         leader: cluster.roles().leader().map_or(0, |(node, _)| node),
         used: loads.iter().flat_map(operations).collect(),
         compares_replicas: run.wants(CheckName::Replicas),
+        is_new: run.running.is_none() && !loads.is_empty(),
         limit: loads.iter().map(|spec| spec.timeout.into()).fold(limit, Duration::max),
     };
     cluster.clients().inside(|| preflight.run())?

@@ -63,7 +63,7 @@ impl Helper {
             Request::CheckFrozen => return self.pause(self.pressure.is_paused),
             Request::Thaw => return self.pause(false),
             Request::Sync => self.disk()?.sync().context(|| "syncing its disk".into())?,
-            Request::BeginLoad => self.disk()?.begin_load(),
+            Request::BeginLoad(not_data) => self.disk()?.begin_load(&not_data),
             Request::ReportDiskUse => return Ok(self.disk()?.report_use()),
         }
         Ok(Observed::DONE)

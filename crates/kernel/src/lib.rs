@@ -12,7 +12,7 @@
 //! doctor           what this host is missing; distribution: how to install it
 //! family           the processes of a node
 //! systemd          its services
-//! poll, terminal, loop_device, file_blocks, fanotify, fuse_cache, state_directory
+//! poll, terminal, loop_device, file_blocks, fanotify, new_names, fuse_cache, state_directory
 //! ```
 
 #![allow(
@@ -31,6 +31,7 @@ pub mod firewall;
 pub mod fuse_cache;
 pub mod loop_device;
 pub mod net;
+pub mod new_names;
 pub mod packets;
 pub mod poll;
 pub mod process;

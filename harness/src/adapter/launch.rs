@@ -27,6 +27,19 @@ pub struct NodeLaunch {
 }
 
 impl Adapter {
+    /// The patterns of `node.not_data`.
+    #[must_use]
+    pub fn not_data(&self) -> &[String] {
+        &self.inner.file.node.not_data
+    }
+
+    /// Whether each start of a node gets new files in places that usually last.
+    #[must_use]
+    pub fn has_fresh_files(&self) -> bool {
+        let node = &self.inner.file.node;
+        node.private_tmp || node.image.is_some()
+    }
+
     /// Returns what to start for node `i`.
     pub fn launch(&self, nodes: &[NodePlace], i: usize, joining: &Joining) -> Result<NodeLaunch> {
         if let Some(inner) = self.upgrade.clone().filter(|_| joining.upgraded) {

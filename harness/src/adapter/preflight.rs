@@ -17,6 +17,9 @@ use std::time::Duration;
 const OLD: &str = "a";
 const NEW: &str = "b";
 
+/// The key that shows a later run that the cluster is not new.
+const USED: &str = "probe/used";
+
 /// The pause after all nodes were asked, and how long a first attempt waits for each effect.
 const STEP: Duration = Duration::from_millis(50);
 const FIRST_WAIT: Duration = Duration::from_millis(250);
@@ -37,6 +40,8 @@ pub struct Preflight<'a> {
     pub used: Vec<Operation>,
     /// Whether replicas will be compared.
     pub compares_replicas: bool,
+    /// Whether the loads expect a cluster without data.
+    pub is_new: bool,
     /// The time limit of a request, and of all attempts at one.
     pub limit: Duration,
 }
@@ -73,6 +78,12 @@ impl Preflight<'_> {
         }
         client.reads = is_promised(Operation::Read)
             && client.works("write", |it| it.read_back(|key| Request::Read { key }))?;
+        if self.is_new && client.reads && client.was_used() {
+            return Err(Error::input_with_hint(
+                "the nodes have started with the data of an earlier run",
+                "let them store it in `{{ node.data }}`, which is new in each run",
+            ));
+        }
         if adapter.has(Extra::LocalRead) {
             let read = |key| Request::Extra(Extra::LocalRead, json!({ "key": key }));
             client.works("write", |it| it.read_back(read))?;
@@ -157,6 +168,13 @@ impl Client<'_> {
         let mut all: Vec<_> = std::iter::once(why).chain(fields.map(|it| it.cause)).collect();
         all.extend(is_old.then(|| REPEATED_ID.to_owned()));
         Err(self.plan.error(&all.join("; ")))
+    }
+
+    /// Whether the cluster has the key that each run leaves.
+    fn was_used(&mut self) -> bool {
+        let earlier = self.call(&Request::Read { key: USED.into() });
+        self.call(&Request::Write { key: USED.into(), value: NEW.into() });
+        earlier == Some(Response::Value(Some(NEW.into())))
     }
 
     fn prefix(&self) -> String {

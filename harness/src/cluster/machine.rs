@@ -277,7 +277,9 @@ impl Machine for LocalNode {
             }
             NodeAction::End(rule) => return self.ask(&Request::End(rule.clone())),
             NodeAction::Sync if self.is_formatted => return self.ask(&Request::Sync),
-            NodeAction::BeginLoad if self.is_formatted => return self.ask(&Request::BeginLoad),
+            NodeAction::BeginLoad if self.is_formatted => {
+                return self.ask(&Request::BeginLoad(self.adapter.not_data().to_vec()));
+            }
             NodeAction::ReportDiskUse if self.helper.is_some() && self.adapter.disk().is_some() => {
                 return self.ask(&Request::ReportDiskUse);
             }

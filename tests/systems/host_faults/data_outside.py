@@ -45,6 +45,28 @@ def obey(order, path, line):
         for number in range(300):
             path.with_name(f"{number}").write_bytes(line)
     else:
+        make_name(order, path.with_name(f"term-{time.monotonic_ns()}"))
+
+
+def make_name(order, new):
+    if order == "link":
+        new.symlink_to("n2")
+    elif order == "relink":
+        new.symlink_to(new.name)
+        new.rename(new.with_name("vote"))
+    elif order == "touch":
+        new.touch()
+    elif order == "mkdir":
+        new.mkdir()
+    elif order == "link_to_file":
+        new.symlink_to("state")
+    elif order == "touch_briefly":
+        new.touch()
+        new.unlink()
+    elif order == "touch_again":
+        new.with_name("started").unlink()
+        new.with_name("started").touch()
+    else:
         raise ValueError(order)
 
 
@@ -57,6 +79,7 @@ def serve(setup, ready):
     path, line = Path(setup["file"]), b"a line\n" if setup["is_text"] else b"a\0record"
     if not path.exists():
         path.write_bytes(line)
+    path.with_name("started").touch()
     server = socket.socket(socket.AF_UNIX)
     server.bind(ADDRESS)
     server.listen()

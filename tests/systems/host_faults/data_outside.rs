@@ -37,6 +37,29 @@ fn a_loss_of_data_that_was_never_on_the_disk_is_explained() {
     let adapter = adapter.replace("  join_args:", "  private_tmp: true\n  join_args:");
     let ran = cut_power(&directory, &adapter);
     must_end(&ran, 1, "undecided run          the power failure of n1 could lose no data");
+    must_end(&ran, 1, "each start of a node loses what it had written to its `private_tmp`");
+}
+
+#[test]
+fn the_data_of_an_earlier_run_is_refused() {
+    let directory = Scratch::new("rqunit").expect("a directory");
+    let data = directory.path().join("data").display().to_string();
+    let adapter = EMBEDDED.replace("{{ node.data }}", &data);
+    must_end(&cut_power(&directory, &adapter), 2, "did not reach");
+    must_end(&cut_power(&directory, &adapter), 4, "started with the data of an earlier run");
+}
+
+#[test]
+fn a_file_of_the_first_start_is_data_if_it_changes_later_unless_the_adapter_says_no() {
+    let directory = Scratch::new("rqunit").expect("a directory");
+    let file = directory.path().join("vote").display().to_string();
+    let before = format!("before: [{{ command: [sh, -c, 'cat {file}; echo vote >>{file}'] }}]");
+    for (not_data, code) in [("*/other", 2), ("*/vote", 0)] {
+        let keys = format!("{before}\n  not_data: ['{not_data}']\n  join_args:");
+        let ran = cut_power(&directory, &EMBEDDED.replace("join_args:", &keys));
+        assert_eq!(ran.code, Some(code), "{}", ran.said());
+        assert_eq!(ran.said().contains(&format!("did not reach `{file}`")), code == 2);
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -96,7 +119,10 @@ impl Case {
     /// Whether the run has to be undecided, and whether it may be.
     fn expected(&self) -> (bool, bool) {
         // Each is a pair, too: for certain, and possibly.
-        let [mut changed, mut survived, mut doubt] = [(false, false); 3];
+        let [mut survived, mut doubt] = [(false, false); 2];
+        // The first start writes the file, which counts if it changes at any time.
+        let mut orders = self.starts.iter().flat_map(|(orders, _)| orders);
+        let mut changed = (false, orders.any(|it| CHANGES.contains(it)));
         for (number, (orders, fault)) in self.starts.iter().enumerate() {
             for &order in orders {
                 let reads = ["read", "map_to_read"].contains(&order);
@@ -199,7 +225,20 @@ fn more_changed_files_than_raftq_can_follow_are_a_doubt() {
 }
 
 #[test]
-fn a_user_may_read_a_log_during_the_run() {
+fn a_new_name_without_contents_may_be_data() {
+    for order in ["link", "relink", "touch", "mkdir"] {
+        let starts = vec![(vec![order], Some("power_failure")), (vec![], None)];
+        let ran = Case { place: Place::Directory, is_text: true, starts }.run();
+        must_end(&ran, 2, "`, which the node has made under the load");
+    }
+    let harmless = vec!["link_to_file", "touch_briefly", "touch_again"];
+    let starts = vec![(harmless.clone(), Some("power_failure")), (harmless, None)];
+    let ran = Case { place: Place::Directory, is_text: true, starts }.run();
+    assert_eq!(ran.code, Some(0), "{}", ran.said());
+}
+
+#[test]
+fn a_user_may_read_a_log_and_make_files_during_the_run() {
     let directory = Scratch::new("rqunit").expect("a directory");
     let log = directory.path().join("log").display().to_string();
     let sidecar = format!(
@@ -207,7 +246,11 @@ fn a_user_may_read_a_log_during_the_run() {
     );
     let adapter = EMBEDDED.replace("join_args:", &format!("{sidecar}\n  join_args:"));
     let mut reader = Command::new("sh");
-    reader.args(["-c", "while :; do cat $0 >/dev/null 2>&1; sleep 0.01; done", &log]);
+    reader.args([
+        "-c",
+        "while :; do cat $0 >/dev/null 2>&1; : >$0.$((n += 1)); sleep 0.01; done",
+        &log,
+    ]);
     let mut reader = reader.spawn().expect("a shell");
     let ran = cut_power(&directory, &adapter);
     reader.kill().and_then(|()| reader.wait()).expect("it ends");

@@ -21,6 +21,7 @@ mod situations;
 use super::fast_clocks::FastClocks;
 use super::rejoins::Rejoined;
 use crate::Experiment;
+use crate::notes::FRESH_FILES;
 use crate::partitions::Partition;
 use liveness::doubts::Recorded;
 use raftq_common::check::CheckName;
@@ -170,6 +171,8 @@ pub(crate) fn summarize(
     }));
     let also_checked = also_checked(&found, &network);
     let (scenario, faults_ns) = (&run.scenario, found.faults_ns);
+    let is_violated = decided.checks.iter().any(|it| it.verdict == CheckVerdict::Violated);
+    let fresh = (is_violated && run.adapter.has_fresh_files()).then(|| FRESH_FILES.to_owned());
     Summary {
         version: VERSION,
         scenario: scenario.name.clone(),
@@ -197,7 +200,7 @@ pub(crate) fn summarize(
         done: found.done,
         calls: found.loads.iter().map(|one| (one.workload.name(), one.counts.clone())).collect(),
         unmatched: run.adapter.unmatched(),
-        notes: found.notes,
+        notes: found.notes.into_iter().chain(fresh).collect(),
         is_in_memory: found.is_in_memory,
         panics: found.panics,
         network,

@@ -1,8 +1,9 @@
 //! Finds data that a node keeps outside its disk, where no power failure reaches it: a file that it
-//! has changed under the load, and opens again after a power failure. Only a log does not count: it
-//! is text, and the node does nothing but write it.
+//! has changed, and opens again after a power failure. A log does not count: it is text, and the
+//! node does nothing but write it.
 
 use super::caller::has_mapped;
+use super::names_outside::NamesOutside;
 use super::other_mounts::{CHANGES, OtherMounts};
 use super::{REMOVED, path_of};
 use crate::lock;
@@ -23,12 +24,13 @@ use std::hash::{DefaultHasher, Hasher};
 use std::io;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::os::unix::process::parent_id;
+use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use wildmatch::WildMatch;
 
 /// Files that a program leaves for its next start, and that have no data.
-const NO_DATA: [&str; 3] = ["*.pid", "*/hsperfdata_*/*", "*/__pycache__/*"];
+const NO_DATA: [&str; 5] = ["*.pid", "*.lock", "*.lck", "*/hsperfdata_*/*", "*/__pycache__/*"];
 
 /// The most changed files that are followed at a time.
 const FILES_MAX: usize = 256;
@@ -55,6 +57,7 @@ pub(super) struct DataOutside {
 struct Watcher {
     events: Arc<Fanotify>,
     mounts: OtherMounts,
+    names: Arc<Mutex<NamesOutside>>,
     family: Family,
     /// Since the node's last start.
     steps: u64,
@@ -63,8 +66,14 @@ struct Watcher {
     changed: BTreeMap<FileId, File>,
     /// Why `changed` may be incomplete.
     unseen: Option<String>,
+    not_data: Vec<WildMatch>,
     /// The sizes and checksums of the files that the first start has written.
     before_load: BTreeMap<FileId, (u64, u64)>,
+    /// Whether a power failure could not have lost those even on the disk.
+    is_start_synced: bool,
+    /// Those that were still the same at a power failure. They are data if they change, unlike
+    /// settings that each start writes. Each comes with its file once it is used again.
+    unchanged: BTreeMap<FileId, Option<File>>,
     /// What looked like logs at the last power failure.
     logs: BTreeMap<FileId, File>,
     /// Whether any file has outlasted a power failure.
@@ -77,16 +86,20 @@ impl DataOutside {
     pub(super) fn new() -> io::Result<Self> {
         let flags = EventFFlags::O_RDONLY | EventFFlags::O_NONBLOCK | EventFFlags::O_CLOEXEC;
         let events = Fanotify::init(InitFlags::FAN_CLOEXEC | InitFlags::FAN_NONBLOCK, flags)?;
-        let events = Arc::new(events);
+        let (events, names) = (Arc::new(events), Arc::new(Mutex::new(NamesOutside::new())));
         let watcher = Arc::new(Mutex::new(Watcher {
-            mounts: OtherMounts::new(Arc::clone(&events)),
+            mounts: OtherMounts::new(Arc::clone(&events), Arc::clone(&names)),
+            names,
             events,
             family: Family::default(),
             steps: 0,
             first_start: UNIX_EPOCH + (since_1970() + now_ns()).into(),
             changed: BTreeMap::new(),
             unseen: None,
+            not_data: NO_DATA.map(WildMatch::new).into(),
             before_load: BTreeMap::new(),
+            is_start_synced: false,
+            unchanged: BTreeMap::new(),
             logs: BTreeMap::new(),
             awaits_use: false,
             doubt: None,
@@ -102,31 +115,45 @@ impl DataOutside {
     /// The node is about to run its program, with a disk on these devices.
     pub(super) fn start(&self, node: &Family, disk: Vec<u64>) {
         let watcher = &mut *lock(&self.watcher);
+        watcher.collect();
+        lock(&watcher.names).forget_processes();
         (watcher.family, watcher.steps) = (node.clone(), 0);
         watcher.mounts.start(disk);
         watcher.step();
     }
 
     /// What the node has written so far belongs to its start, and a later start may write it again.
-    pub(super) fn begin_load(&self) {
+    pub(super) fn begin_load(&self, not_data: &[String], is_start_synced: bool) {
         let watcher = &mut *lock(&self.watcher);
         watcher.collect();
+        lock(&watcher.names).begin_load();
         watcher.mounts.forget();
         watcher.search();
-        let changed = std::mem::take(&mut watcher.changed);
-        let compared = changed.into_iter().filter_map(|(id, file)| Some((id, checksum(&file)?)));
-        watcher.before_load.extend(compared);
-        watcher.unseen = None;
+        let patterns = NO_DATA.into_iter().chain(not_data.iter().map(String::as_str));
+        watcher.not_data = patterns.map(WildMatch::new).collect();
+        (watcher.is_start_synced, watcher.unseen) = (is_start_synced, None);
+        for (id, file) in std::mem::take(&mut watcher.changed) {
+            if let Some(sum) = checksum(&file).filter(|_| watcher.may_be_data(&file)) {
+                watcher.before_load.insert(id, sum);
+                // Half of the places stay free for the load.
+                if !is_start_synced && watcher.changed.len() < FILES_MAX / 2 {
+                    watcher.changed.insert(id, file);
+                }
+            }
+        }
     }
 
-    /// The node has ended by a power failure.
-    pub(super) fn lose_power(&self) {
+    /// The node has ended by a power failure. Returns a remark on what was not watched.
+    pub(super) fn lose_power(&self) -> Option<String> {
         let watcher = &mut *lock(&self.watcher);
         watcher.collect();
         let unseen = watcher.unseen.take().or_else(|| watcher.mounts.error());
         if let Some(why) = unseen.or_else(|| watcher.await_uses().err().map(|e| e.to_string())) {
             watcher.doubt.get_or_insert(not_watched(&why));
         }
+        watcher.note_names();
+        let is_watched = lock(&watcher.names).sees_root();
+        (!is_watched).then(|| "links and empty files outside its disk were not watched".into())
     }
 
     /// Why the power failures may have missed data, if so. It continues "the power failure".
@@ -134,7 +161,10 @@ impl DataOutside {
         let watcher = &mut *lock(&self.watcher);
         watcher.search();
         watcher.collect();
-        watcher.doubt.clone()
+        watcher.note_names();
+        let mut used = watcher.unchanged.iter().filter_map(|(id, file)| Some((id, file.as_ref()?)));
+        let changed = used.find(|(id, file)| !watcher.is_as_before_load(id, file));
+        watcher.doubt.clone().or(changed.map(|(_, file)| not_reached(file)))
     }
 }
 
@@ -151,6 +181,7 @@ impl Watcher {
     /// Looks for what has no event: new mounts, and mappings of text files.
     fn search(&mut self) {
         let processes = self.family.pids();
+        lock(&self.names).add_processes(&processes);
         self.mounts.add(&processes);
         let is_mapped = |id: &FileId| processes.iter().any(|pid| has_mapped(*pid, *id));
         if let Some((_, file)) = self.logs.iter().find(|(id, _)| is_mapped(id)) {
@@ -158,7 +189,40 @@ impl Watcher {
         }
     }
 
+    fn may_be_data(&self, file: &File) -> bool {
+        !self.is_listed(&fs::read_link(path_of(file)).unwrap_or_default())
+    }
+
+    fn is_listed(&self, path: &Path) -> bool {
+        self.not_data.iter().any(|pattern| pattern.matches(&path.to_string_lossy()))
+    }
+
+    fn note_names(&mut self) {
+        if let Some(path) = lock(&self.names).new_ones().find(|path| !self.is_listed(path)) {
+            let path = shown(&path.to_string_lossy()).to_string();
+            let doubt = format!("did not reach `{path}`, which the node has made under the load");
+            self.doubt.get_or_insert(doubt);
+        }
+    }
+
+    fn is_as_before_load(&self, id: &FileId, file: &File) -> bool {
+        let Some((former, about)) = self.before_load.get(id).zip(file.metadata().ok()) else {
+            return false;
+        };
+        about.nlink() > 0 && about.len() == former.0 && checksum(file) == Some(*former)
+    }
+
+    fn note_use(&mut self, file: &File) -> io::Result<()> {
+        let about = file.metadata()?;
+        match self.unchanged.get_mut(&(about.dev(), about.ino())) {
+            Some(used) => *used = Some(file.try_clone()?),
+            None => drop(self.doubt.get_or_insert_with(|| not_reached(file))),
+        }
+        Ok(())
+    }
+
     fn collect(&mut self) {
+        lock(&self.names).collect();
         self.changed.retain(|_, file| !file.metadata().is_ok_and(|about| about.nlink() == 0));
         // A busy node adds events as fast as they are read.
         let waiting = rustix::io::ioctl_fionread(&*self.events).unwrap_or(u64::MAX);
@@ -184,14 +248,16 @@ impl Watcher {
     fn note(&mut self, mask: MaskFlags, file: File) -> io::Result<()> {
         // Only the files of `await_uses` report these.
         if mask.intersects(READS | MaskFlags::FAN_OPEN) && !is_opened_by_host(&file)? {
-            self.doubt.get_or_insert_with(|| not_reached(&file));
+            self.note_use(&file)?;
         }
         if self.mounts.leave_if_remote(&file)? {
             return Err(io::Error::other(format!("`{}` is on NFS, SMB or FUSE", name(&file))));
         }
         let (about, is_written) = (file.metadata()?, mask.contains(MaskFlags::FAN_MODIFY));
-        if !mask.intersects(CHANGES) || !about.is_file() || about.nlink() == 0 || has_no_data(&file)
-        {
+        if !mask.intersects(CHANGES) || !about.is_file() || about.nlink() == 0 {
+            return Ok(());
+        }
+        if !self.may_be_data(&file) {
             return Ok(());
         }
         // On tmpfs, a change of mapped memory need not set the file's time.
@@ -214,16 +280,20 @@ impl Watcher {
     fn await_uses(&mut self) -> io::Result<()> {
         self.logs.clear();
         for (id, file) in std::mem::take(&mut self.changed) {
-            let size = file.metadata()?.len();
-            let former = self.before_load.get(&id).filter(|(former, _)| *former == size);
-            if size == 0 || former.is_some_and(|it| checksum(&file) == Some(*it)) {
+            let (size, is_same) = (file.metadata()?.len(), self.is_as_before_load(&id, &file));
+            if size == 0 || is_same && self.is_start_synced {
                 continue;
+            }
+            if is_same {
+                self.unchanged.entry(id).or_default();
+            } else if self.unchanged.remove(&id).flatten().is_some() {
+                self.doubt.get_or_insert_with(|| not_reached(&file));
             }
             let is_log = is_text(&file, size)?;
             let uses = if is_log { READS } else { MaskFlags::FAN_OPEN };
             self.events.mark(MarkFlags::FAN_MARK_ADD, uses, &file, None::<&str>)?;
             self.awaits_use = true;
-            self.logs.extend(is_log.then_some((id, file)));
+            self.logs.extend((is_log && !is_same).then_some((id, file)));
         }
         Ok(())
     }
@@ -240,11 +310,6 @@ fn not_reached(file: &File) -> String {
 fn name(file: &File) -> String {
     let path = fs::read_link(path_of(file)).unwrap_or_default();
     shown(path.to_string_lossy().trim_end_matches(REMOVED).trim_end()).to_string()
-}
-
-fn has_no_data(file: &File) -> bool {
-    let path = fs::read_link(path_of(file)).unwrap_or_default();
-    NO_DATA.iter().any(|pattern| WildMatch::new(pattern).matches(&path.to_string_lossy()))
 }
 
 /// Whether it was opened through a mount of raftq's own namespace, and so not by a node.

@@ -14,7 +14,8 @@
 //!   writes.rs     writes;  torn.rs  the parts of them that survive it
 //!   unsynced.rs   pages, and those that a failed sync has not written
 //!   syncfs.rs     notices `syncfs`
-//! data_outside.rs  data that the node keeps on its other mounts (other_mounts.rs)
+//! data_outside.rs  data that the node keeps on its other mounts (other_mounts.rs,
+//!               names_outside.rs)
 //! ```
 //!
 //! `hang` blocks operations in the layer and does not freeze the file system, which would stay
@@ -33,6 +34,7 @@ mod last_operations;
 mod layer;
 mod mounted;
 mod names;
+mod names_outside;
 mod other_mounts;
 mod passthrough;
 mod reads_writes;
@@ -227,8 +229,8 @@ impl Disk {
     }
 
     /// Responds to `Request::BeginLoad`.
-    pub(crate) fn begin_load(&self) {
-        self.outside.iter().for_each(DataOutside::begin_load);
+    pub(crate) fn begin_load(&self, not_data: &[String]) {
+        self.outside.iter().for_each(|it| it.begin_load(not_data, self.plan.sync_after_start));
     }
 
     /// Responds to `Request::ReportDiskUse`.
@@ -290,7 +292,7 @@ impl Disk {
             remarks.extend(tearing.map(|it| it.keep_parts(root, writes)).transpose()?);
             Ok(())
         })?;
-        self.outside.iter().for_each(DataOutside::lose_power);
+        remarks.extend(self.outside.iter().find_map(DataOutside::lose_power));
         Ok((!remarks.is_empty()).then(|| remarks.join("; ")))
     }
 

@@ -1,6 +1,7 @@
 //! Lets fanotify report the changes of files on all mounts of a node, except its disk. The node
 //! has mount namespaces of its own, so the changes of other programs are not reported.
 
+use super::names_outside::NamesOutside;
 use crate::{lock, status};
 use crossbeam_channel::{Sender, bounded};
 use nix::sys::fanotify::{Fanotify, MarkFlags, MaskFlags};
@@ -37,6 +38,7 @@ type Credentials = (u32, u32);
 
 pub(super) struct OtherMounts {
     events: Arc<Fanotify>,
+    names: Arc<Mutex<NamesOutside>>,
     /// The devices of the disk and of its layer.
     disk: Vec<u64>,
     marks: Arc<Mutex<Marks>>,
@@ -50,8 +52,8 @@ struct Marks {
 }
 
 impl OtherMounts {
-    pub(super) fn new(events: Arc<Fanotify>) -> Self {
-        Self { events, disk: Vec::new(), marks: Arc::default() }
+    pub(super) fn new(events: Arc<Fanotify>, names: Arc<Mutex<NamesOutside>>) -> Self {
+        Self { events, names, disk: Vec::new(), marks: Arc::default() }
     }
 
     /// The node starts with a disk on these devices. The mounts that it had made have ended.
@@ -101,11 +103,12 @@ impl OtherMounts {
 
     fn mark_aside(&self, (pid, user): (u32, Credentials), mount: Mount, working: Sender<()>) {
         let (events, marks) = (Arc::clone(&self.events), Arc::clone(&self.marks));
+        let names = Arc::clone(&self.names);
         let job = move || {
             let mut path = OsString::from(format!("/proc/{pid}/root"));
             path.push(&mount.at);
             match mark(&events, Path::new(&path), user) {
-                Ok(true) => {}
+                Ok(true) => lock(&names).watch(&mount, Path::new(&path)),
                 Ok(false) => drop(lock(&marks).begun.remove(&(mount.id, user))),
                 Err(e) => {
                     let at = mount.at.to_string_lossy();

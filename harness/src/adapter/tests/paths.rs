@@ -111,7 +111,8 @@ fn preflight(from: &str, to: &str, limit: Duration) -> Result<Vec<NotFound>> {
     let (adapter, nodes) = (&read(&text, &[])?, &[place_at("127.0.0.1:2", "n1", None)?]);
     adapter.watch(nodes, 0)?.status(LIMIT).expect("a status");
     let used = vec![Operation::Remove];
-    Preflight { adapter, nodes, leader: 0, used, compares_replicas: true, limit }.run()?;
+    Preflight { adapter, nodes, leader: 0, used, compares_replicas: true, is_new: false, limit }
+        .run()?;
     Ok(adapter.not_found())
 }
 

@@ -54,8 +54,8 @@ pub enum Request {
     Thaw,
     /// Write all that is on the disk through, as `sync` does.
     Sync,
-    /// The node has started. What it has written outside its disk so far is no data of the load.
-    BeginLoad,
+    /// The node has started. Files outside its disk that match these patterns are not its data.
+    BeginLoad(Vec<String>),
     /// Count the node's changes of its disk from now on. If the disk has lost its power since the
     /// last such request, the response has the count until the first time, or names data that was
     /// found outside.
