@@ -8,6 +8,7 @@ import ctypes
 import json
 import mmap
 import os
+import shutil
 import socket
 import sys
 import time
@@ -49,6 +50,7 @@ def obey(order, path, line):
 
 
 def make_name(order, new):
+    temporary = Path("/tmp", f"{new.parents[1].name}-temporary")
     if order == "link":
         new.symlink_to("n2")
     elif order == "relink":
@@ -63,6 +65,10 @@ def make_name(order, new):
     elif order == "touch_briefly":
         new.touch()
         new.unlink()
+    elif order == "make_temporary":
+        (temporary / "empty").mkdir(parents=True)
+    elif order == "remove_temporary":
+        shutil.rmtree(temporary)
     elif order == "touch_again":
         new.with_name("started").unlink()
         new.with_name("started").touch()

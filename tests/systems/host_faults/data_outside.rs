@@ -231,8 +231,8 @@ fn a_new_name_without_contents_may_be_data() {
         let ran = Case { place: Place::Directory, is_text: true, starts }.run();
         must_end(&ran, 2, "`, which the node has made under the load");
     }
-    let harmless = vec!["link_to_file", "touch_briefly", "touch_again"];
-    let starts = vec![(harmless.clone(), Some("power_failure")), (harmless, None)];
+    let harmless = vec!["link_to_file", "touch_briefly", "touch_again", "make_temporary"];
+    let starts = vec![(harmless, Some("power_failure")), (vec!["remove_temporary"], None)];
     let ran = Case { place: Place::Directory, is_text: true, starts }.run();
     assert_eq!(ran.code, Some(0), "{}", ran.said());
 }
