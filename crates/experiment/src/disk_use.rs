@@ -18,7 +18,7 @@ pub(super) fn end(cluster: &Cluster) -> Result<Option<String>, Error> {
     let hint = "let the nodes store their data in `{{ node.data }}`, or use `crash`";
     for (name, used) in &uses {
         if let DiskUse::Bypassed(what) = used {
-            let other = "`node.not_data` in the adapter lists files that are no data";
+            let other = "if a file has no data, add its name to `node.not_data` in the adapter";
             return Ok(Some(format!("the power failure of {name} {what}; {hint}; {other}")));
         }
     }

@@ -62,6 +62,15 @@ def make_name(order, new):
         new.mkdir()
     elif order == "link_to_file":
         new.symlink_to("state")
+    elif order == "write":
+        new.write_text("yes")
+    elif order == "rename":
+        new.with_name("state").rename(new)
+    elif order == "remove":
+        new.with_name("started").unlink()
+    elif order == "rotate_log":
+        new.with_suffix(".log.1").touch()
+        new.symlink_to(new.with_suffix(".log.1"))
     elif order == "touch_briefly":
         new.touch()
         new.unlink()

@@ -54,7 +54,7 @@ fn a_file_of_the_first_start_is_data_if_it_changes_later_unless_the_adapter_says
     let directory = Scratch::new("rqunit").expect("a directory");
     let file = directory.path().join("vote").display().to_string();
     let before = format!("before: [{{ command: [sh, -c, 'cat {file}; echo vote >>{file}'] }}]");
-    for (not_data, code) in [("*/other", 2), ("*/vote", 0)] {
+    for (not_data, code) in [("*/other", 2), ("vote", 0)] {
         let keys = format!("{before}\n  not_data: ['{not_data}']\n  join_args:");
         let ran = cut_power(&directory, &EMBEDDED.replace("join_args:", &keys));
         assert_eq!(ran.code, Some(code), "{}", ran.said());
@@ -225,13 +225,13 @@ fn more_changed_files_than_raftq_can_follow_are_a_doubt() {
 }
 
 #[test]
-fn a_new_name_without_contents_may_be_data() {
-    for order in ["link", "relink", "touch", "mkdir"] {
+fn a_changed_name_may_be_data() {
+    for order in ["link", "relink", "link_to_file", "touch", "write", "mkdir", "rename", "remove"] {
         let starts = vec![(vec![order], Some("power_failure")), (vec![], None)];
         let ran = Case { place: Place::Directory, is_text: true, starts }.run();
-        must_end(&ran, 2, "`, which the node has made under the load");
+        must_end(&ran, 2, "`, a name that the node had made or removed");
     }
-    let harmless = vec!["link_to_file", "touch_briefly", "touch_again", "make_temporary"];
+    let harmless = vec!["rotate_log", "touch_briefly", "touch_again", "make_temporary"];
     let starts = vec![(harmless, Some("power_failure")), (vec!["remove_temporary"], None)];
     let ran = Case { place: Place::Directory, is_text: true, starts }.run();
     assert_eq!(ran.code, Some(0), "{}", ran.said());

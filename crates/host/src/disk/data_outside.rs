@@ -30,7 +30,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use wildmatch::WildMatch;
 
 /// Files that a program leaves for its next start, and that have no data.
-const NO_DATA: [&str; 5] = ["*.pid", "*.lock", "*.lck", "*/hsperfdata_*/*", "*/__pycache__/*"];
+const NO_DATA: [&str; 6] =
+    ["*.pid", "*/pid", "*.lock", "*.lck", "*/hsperfdata_*/*", "*/__pycache__/*"];
 
 /// The most changed files that are followed at a time.
 const FILES_MAX: usize = 256;
@@ -130,7 +131,7 @@ impl DataOutside {
         watcher.mounts.forget();
         watcher.search();
         let patterns = NO_DATA.into_iter().chain(not_data.iter().map(String::as_str));
-        watcher.not_data = patterns.map(WildMatch::new).collect();
+        watcher.not_data = patterns.map(anywhere_if_relative).collect();
         (watcher.is_start_synced, watcher.unseen) = (is_start_synced, None);
         for (id, file) in std::mem::take(&mut watcher.changed) {
             if let Some(sum) = checksum(&file).filter(|_| watcher.may_be_data(&file)) {
@@ -153,7 +154,7 @@ impl DataOutside {
         }
         watcher.note_names();
         let is_watched = lock(&watcher.names).sees_root();
-        (!is_watched).then(|| "links and empty files outside its disk were not watched".into())
+        (!is_watched).then(|| "the names of files outside its disk were not watched".into())
     }
 
     /// Why the power failures may have missed data, if so. It continues "the power failure".
@@ -198,10 +199,13 @@ impl Watcher {
     }
 
     fn note_names(&mut self) {
-        if let Some(path) = lock(&self.names).new_ones().find(|path| !self.is_listed(path)) {
+        let names = lock(&self.names);
+        if let Some(path) = names.changed().find(|path| !self.is_listed(path)) {
             let path = shown(&path.to_string_lossy()).to_string();
-            let doubt = format!("did not reach `{path}`, which the node has made under the load");
+            let doubt = format!("did not reach `{path}`, a name that the node had made or removed");
             self.doubt.get_or_insert(doubt);
+        } else if names.is_incomplete {
+            self.doubt.get_or_insert(not_watched("it made thousands of them"));
         }
     }
 
@@ -297,6 +301,11 @@ impl Watcher {
         }
         Ok(())
     }
+}
+
+fn anywhere_if_relative(pattern: &str) -> WildMatch {
+    let prefix = if pattern.starts_with(['/', '*']) { "" } else { "*/" };
+    WildMatch::new(&format!("{prefix}{}", pattern.trim_start_matches("./")))
 }
 
 pub(super) fn not_watched(why: &str) -> String {

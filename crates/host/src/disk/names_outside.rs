@@ -1,5 +1,5 @@
-//! Finds names outside a node's disk that may be its data: symbolic links, and empty files and
-//! directories. No event shows that such a name is read, so it counts as soon as it is new.
+//! Finds names outside a node's disk that may be its data. No event shows that a name is looked up
+//! or a link is read, so each change of one counts.
 
 use raftq_common::mounts::{self, Mount};
 use raftq_common::process::lineage;
@@ -11,14 +11,25 @@ use std::path::{Path, PathBuf};
 /// The file systems that can report names, and that no server can block.
 const LOCAL: [&str; 8] = ["btrfs", "ext2", "ext3", "ext4", "f2fs", "tmpfs", "xfs", "zfs"];
 
-/// What a node makes in these is temporary, unless it was there before the load.
+/// An entry of these that comes or goes under the load is temporary, with all that it contains.
 const TEMPORARY: [&str; 2] = ["/tmp", "/var/tmp"];
+
+/// Parts of the paths of logs, which get new names when they rotate.
+const LOGS: [&str; 3] = [".log", "/log/", "/logs/"];
 
 /// The most reads of events at a time, since the host may add them as fast as they are read.
 const READS_MAX: usize = 64;
 
-/// From so many names on, those that are gone or have contents are forgotten.
-const NAMES_MAX: usize = 4096;
+/// From so many names on, those that are gone are forgotten.
+const NAMES_MAX: usize = 16_384;
+
+/// What a name stands for. A socket or a pipe counts as absent.
+#[derive(PartialEq)]
+enum Entry {
+    Absent,
+    Present,
+    Link(PathBuf),
+}
 
 pub(super) struct NamesOutside {
     events: Option<NewNames>,
@@ -28,8 +39,10 @@ pub(super) struct NamesOutside {
     processes: BTreeSet<u32>,
     /// Since the load began.
     made: BTreeSet<PathBuf>,
-    /// What the first start has made, with the targets of links. A later one may make it again.
-    before_load: BTreeMap<PathBuf, Option<PathBuf>>,
+    /// What the first start has made. A later one may make it again.
+    before_load: BTreeMap<PathBuf, Entry>,
+    /// Whether the node has made too many names to keep.
+    pub(super) is_incomplete: bool,
 }
 
 impl NamesOutside {
@@ -40,6 +53,7 @@ impl NamesOutside {
             processes: BTreeSet::new(),
             made: BTreeSet::new(),
             before_load: BTreeMap::new(),
+            is_incomplete: false,
         }
     }
 
@@ -71,7 +85,7 @@ impl NamesOutside {
 
     pub(super) fn begin_load(&mut self) {
         let made = std::mem::take(&mut self.made).into_iter();
-        self.before_load.extend(made.map(|path| (path.clone(), fs::read_link(path).ok())));
+        self.before_load.extend(made.map(|path| (path.clone(), Entry::at(&path))));
     }
 
     pub(super) fn collect(&mut self) {
@@ -96,32 +110,44 @@ impl NamesOutside {
             self.made.extend(mount.and_then(|mount| name.path(&mount.at).ok()));
         }
         if self.made.len() > NAMES_MAX {
-            self.made.retain(|path| has_only_name(path) || path.is_dir());
-            self.made = std::mem::take(&mut self.made).into_iter().take(NAMES_MAX).collect();
+            let made = std::mem::take(&mut self.made).into_iter();
+            let lasting = made.filter(|path| Entry::at(path) != Entry::Absent);
+            let lasting: Vec<PathBuf> = lasting.collect();
+            self.is_incomplete |= lasting.len() > NAMES_MAX / 2;
+            self.made.extend(lasting.into_iter().take(NAMES_MAX / 2));
         }
     }
 
-    /// The names that may be data.
-    pub(super) fn new_ones(&self) -> impl Iterator<Item = &Path> {
-        let is_new = |path: &Path| {
-            self.made.contains(path)
-                && self.before_load.get(path) != Some(&fs::read_link(path).ok())
+    /// The names that differ from those before the load, and may be data.
+    pub(super) fn changed(&self) -> impl Iterator<Item = &Path> {
+        let has_changed = |path: &Path| {
+            let unknown = self.made.contains(path).then_some(&Entry::Absent);
+            self.before_load.get(path).or(unknown).is_some_and(|it| *it != Entry::at(path))
         };
         let is_temporary = move |path: &Path| {
             let is_top = |it: &&Path| TEMPORARY.iter().any(|top| it.parent() == Some(top.as_ref()));
-            path.ancestors().find(is_top).is_some_and(|top| is_new(top) && !top.is_symlink())
+            path.ancestors().find(is_top).is_some_and(|top| has_changed(top) && !top.is_symlink())
         };
-        let all = self.made.iter().map(PathBuf::as_path);
-        all.filter(move |path| is_new(path) && !is_temporary(path) && has_only_name(path))
+        let all = self.made.iter().chain(self.before_load.keys()).map(PathBuf::as_path);
+        all.filter(move |path| has_changed(path) && !is_temporary(path) && !is_of_log(path))
     }
 }
 
-/// A link to a file is left to the rules for that file: some logs have one to their latest part.
-fn has_only_name(path: &Path) -> bool {
-    match fs::symlink_metadata(path) {
-        Ok(about) if about.is_symlink() => !path.is_file(),
-        Ok(about) if about.is_dir() => fs::read_dir(path).is_ok_and(|mut it| it.next().is_none()),
-        Ok(about) => about.is_file() && about.len() == 0,
-        Err(_) => false,
+impl Entry {
+    fn at(path: &Path) -> Self {
+        match fs::symlink_metadata(path) {
+            Ok(about) if about.is_symlink() => fs::read_link(path).map_or(Self::Absent, Self::Link),
+            Ok(about) if about.is_file() || about.is_dir() => Self::Present,
+            _ => Self::Absent,
+        }
     }
+}
+
+/// Some logs have a link to their latest part.
+fn is_of_log(path: &Path) -> bool {
+    let matches = |path: &Path| {
+        let path = format!("{}/", path.display());
+        LOGS.iter().any(|part| path.contains(part))
+    };
+    matches(path) || fs::read_link(path).is_ok_and(|target| matches(&target))
 }
