@@ -73,6 +73,8 @@ class RealDisk:
 
     def lose_power(self, is_torn, seed):
         if is_torn:
+            # A device whose flushes fail still takes writes.
+            self._set_failing(self.fault in ERRORS and self.fault != "sync error")
             self._write_some_pages(Random(seed))
         self._free()
         with opened(self.directory) as root:

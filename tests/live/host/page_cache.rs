@@ -80,6 +80,17 @@ fn a_fault_of_writes_fails_the_sync_of_a_mapped_file_and_leaves_its_memory() {
 }
 
 #[test]
+fn a_mapped_change_does_not_survive_on_a_disk_that_fails_all_writes() {
+    for change in ["m.write(b'n')", "os.pwrite(f, b'n', 0)"] {
+        let mut host = with_log(4096);
+        host.begin_as("error", "{ disk: { error: write } }");
+        host.node.ask(&format!("(m := mmap.mmap(f, 0))[0], {change}"));
+        let remark = cut(&mut host, "{ power_failure: { torn: true } }");
+        assert!(remark.contains("0 of 0 unsynced sectors"), "{change}: {remark}");
+    }
+}
+
+#[test]
 fn a_sync_of_a_range_saves_no_distant_page() {
     for sync in [
         "os.pwrite(os.open('log', os.O_RDWR | os.O_DSYNC), b'n', 0)",

@@ -91,15 +91,23 @@ impl Cache {
         }
     }
 
-    pub(super) fn write(&self, file: &File, at: u64, mut bytes: Vec<u8>) -> io::Result<usize> {
+    /// A write that a failing disk would refuse cannot survive a torn power failure.
+    pub(super) fn write(
+        &self,
+        file: &File,
+        (at, mut bytes): (u64, Vec<u8>),
+        is_refused: bool,
+    ) -> io::Result<usize> {
         let identity = identity(file)?;
         // No eviction may come between the write and its record.
         let mut unsynced = lock(&self.unsynced);
         let len = file.write_at(&bytes, at)?;
         unsynced.write(identity, &(at..at + len as u64));
         drop(unsynced);
-        bytes.truncate(len);
-        lock(&self.writes).push(identity, at, bytes);
+        if !is_refused {
+            bytes.truncate(len);
+            lock(&self.writes).push(identity, at, bytes);
+        }
         self.note_size(file).map(|()| len)
     }
 

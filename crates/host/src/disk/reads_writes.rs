@@ -66,7 +66,7 @@ impl Backend {
             let (part, file) =
                 (at..at + bytes.len() as u64, passed.and(below.inodes.file(call.inode)));
             let len = file
-                .and_then(|file| below.cache.write(&file, at, bytes))
+                .and_then(|file| below.cache.write(&file, (at, bytes), below.refuses(call.inode)))
                 .inspect_err(|_| below.inodes.known(call.inode, |it| it.fail_write(&part)))?;
             below.inodes.known(call.inode, |it| {
                 it.write(&(at..at + len as u64), call.flags & O_DIRECT != 0);
@@ -106,6 +106,11 @@ impl Backend {
         fate
     }
 
+    /// Whether a write to this file passes only because its error has to wait for the next sync.
+    fn refuses(&self, inode: INodeNo) -> bool {
+        self.faults.may_fail_writes() && self.inodes.known(inode, |it| it.has_mapped_changes)
+    }
+
     fn is_mapped(&self, call: Call) -> bool {
         let openers = self.inodes.known(call.inode, |it| it.openers.clone());
         let mut threads = std::iter::once(call.thread).chain(openers);
@@ -127,7 +132,7 @@ impl Backend {
         let write = move |below: &Self, passed: io::Result<()>| {
             let file = passed.and(below.inodes.file(inode))?;
             below.cache.make_room(&file, at, bytes.len())?;
-            below.cache.write(&file, at, bytes)
+            below.cache.write(&file, (at, bytes), below.refuses(inode))
         };
         self.pass(fate, write, done);
     }
