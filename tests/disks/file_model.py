@@ -56,7 +56,7 @@ class FileModel:
             return f"{contents.size} sectors, not {self.least_size} to {self.greatest_size}"
         for sector in sorted(contents.sectors.keys() | self.saved.keys()):
             allowed = set(self.saved[sector])
-            if self.is_torn or self.is_written_early or page_of(sector) in self.ordered_pages:
+            if self.is_torn or self.is_written_early or self._is_ordered(sector):
                 allowed |= self.versions[sector]
             if (byte := contents.sectors.get(sector, 0)) not in allowed:
                 return f"{byte} in sector {sector}, not one of {allowed}"
@@ -171,6 +171,10 @@ class FileModel:
         for page in pages:
             self.new_pages.pop(page, None)
 
+    def _is_ordered(self, sector):
+        """Whether a commit may write it. ext4 writes a large folio as a whole."""
+        return any(page.start // ROUNDING == sector // ROUNDING for page in self.ordered_pages)
+
     def _zero_tail(self, is_committed):
         if is_committed and self.size % PER_PAGE:
             self.ordered_pages.add(page_of(self.size))
@@ -209,7 +213,7 @@ class FileModel:
 
     def _fail_sync(self):
         for sector, versions in self.versions.items():
-            if self.is_written_early or page_of(sector) in self.ordered_pages:
+            if self.is_written_early or self._is_ordered(sector):
                 self.saved[sector] |= versions
         for sector in self.dirty:
             self.saved[sector] |= {0} & self.versions[sector]
