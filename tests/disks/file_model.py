@@ -153,6 +153,7 @@ class FileModel:
         else:
             self._write_back({page_of(sector) for sector in used})
         self._change(used, 0)
+        self.written -= set(used)
         edges = [sectors.start] if is_truncation else [sectors.start, sectors.stop]
         if is_committed and sectors:
             self.ordered_pages |= {page_of(edge) for edge in edges if edge % PER_PAGE}
