@@ -1,6 +1,8 @@
 //! A cluster in three podman containers: found by name and by id, cut, delayed, paused, killed and
 //! restarted.
 
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 use raftq_common::clock::wait_for;
 use raftq_harness::process::running;
 use raftq_testkit::containers::{Attached, CONTAINERS, LIMIT, Pod, STEP, cluster};
@@ -215,7 +217,15 @@ fn a_killed_node_is_judged_again_when_its_runtime_has_started_it() {
     let of_n2 = |lines: &str| lines.lines().filter(|line| line.contains("\"from\":1,")).count();
     let read = || fs::read_to_string(&wire).unwrap_or_default();
     wait_for("messages of n2", LIMIT, STEP, || (of_n2(&read()) > 5).then_some(())).expect("some");
+    // A connection that is older than raftq's notice of the end is attributed to no process. So
+    // the runtime has to wait until then.
+    let conmon = Pid::from_raw(pod.inspect("raft2", ".State.ConmonPid").parse().expect("a pid"));
+    kill(conmon, Signal::SIGSTOP).expect("it runs");
     assert!(pod.raftq(&["rules", "on", "dead"]).output().expect("it runs").status.success());
+    let noticed =
+        wait_for("its end", LIMIT, STEP, || read().contains("\"replaced\"").then_some(()));
+    kill(conmon, Signal::SIGCONT).expect("it runs");
+    noticed.expect("it was killed");
     raftq.await_line("n2 kill done");
     let again = || read().split_once("\"replaced\"").is_some_and(|(_, after)| of_n2(after) > 20);
     wait_for("messages of the next process", LIMIT, STEP, || again().then_some(())).expect("some");
