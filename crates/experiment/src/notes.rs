@@ -8,7 +8,7 @@ use raftq_harness::cluster::Cluster;
 pub const IN_MEMORY: &str =
     "no node has written a file into its data directory or its working directory";
 
-/// So does this.
+/// Added to a violated run whose nodes lose some of their files at each start.
 pub(super) const FRESH_FILES: &str = "each start of a node loses what it had written to its \
     `private_tmp` or its `image`; its data has to be in `{{ node.data }}`";
 

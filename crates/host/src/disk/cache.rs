@@ -91,7 +91,7 @@ impl Cache {
         }
     }
 
-    /// A write that a failing disk would refuse cannot survive a torn power failure.
+    /// With `is_refused`, the disk is failing its writes, so no torn power failure keeps this one.
     pub(super) fn write(
         &self,
         file: &File,
