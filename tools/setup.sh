@@ -48,7 +48,7 @@ wanted() {
             programs="$programs chromium:chromium chromium-driver:chromedriver npm:npm"
             programs="$programs podman:podman runc:runc openssh-client:ssh dropbear-bin:dropbearkey"
             programs="$programs shellcheck:shellcheck openssl:openssl golang-go:go lld:ld.lld"
-            programs="$programs haproxy:haproxy bindfs:bindfs"
+            programs="$programs haproxy:haproxy bindfs:bindfs btrfs-progs:mkfs.btrfs"
             ;;
         bare | stock) programs="$programs mmdebstrap:mmdebstrap e2fsprogs:mkfs.ext4" ;;
         # rocksdb-tools brings the library, whose package has a version in its name.

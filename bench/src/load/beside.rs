@@ -92,6 +92,7 @@ fn clients(options: &Options) -> Result<(Load, HistoryWriter, Duration), Fault> 
         gate: Gate::default(),
         serving: Arc::default(),
         workload: &raftq_harness::workloads::register::Register,
+        run_id: String::new(),
         clients: options.clients,
         rate: Some(options.rate),
         keys: 100,

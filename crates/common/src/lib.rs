@@ -14,6 +14,7 @@
 //! file_operations  how events name the operations of a disk
 //! disk_report the operations that a fault of a disk has met
 //! host_fault  faults of power, disks, clocks and resources
+//! not_data    the files outside a data directory that have no data
 //! number      conversions to narrower integer types
 //! error       errors as readable sentences
 //! exit_codes  the exit codes of raftq
@@ -32,6 +33,7 @@ pub mod input;
 pub mod keyword;
 pub mod ledger;
 pub mod mounts;
+pub mod not_data;
 pub mod number;
 pub mod pause;
 pub mod process;

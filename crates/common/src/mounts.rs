@@ -20,6 +20,8 @@ pub struct Mount {
     pub is_writable: bool,
     /// The type of the file system, such as `ext4`.
     pub kind: String,
+    /// What was mounted, such as the path of a device.
+    pub source: PathBuf,
     /// The options of the file system.
     pub options: Vec<String>,
 }
@@ -45,7 +47,7 @@ pub fn parse(text: &[u8]) -> Vec<Mount> {
 fn parse_line(line: &[u8]) -> Option<Mount> {
     let fields: Vec<&[u8]> = line.split(|byte| *byte == b' ').collect();
     let [id, _, device, root, at, flags, ref rest @ ..] = fields[..] else { return None };
-    let [_, kind, _, options] = *rest.last_chunk()?;
+    let [_, kind, source, options] = *rest.last_chunk()?;
     let text = String::from_utf8_lossy;
     let (major, minor) = str::from_utf8(device).ok()?.split_once(':')?;
     Some(Mount {
@@ -55,6 +57,7 @@ fn parse_line(line: &[u8]) -> Option<Mount> {
         at: path(at),
         is_writable: flags.starts_with(b"rw"),
         kind: text(kind).into_owned(),
+        source: path(source),
         options: text(options).split(',').map(str::to_owned).collect(),
     })
 }
@@ -84,6 +87,7 @@ mod tests {
             at: OsString::from_vec(b"/my \xff".to_vec()).into(),
             is_writable: false,
             kind: "fuse.x".into(),
+            source: PathBuf::new(),
             options: vec!["rw".into(), "k=1".into()],
         };
         assert_eq!(parse(text), [expected]);

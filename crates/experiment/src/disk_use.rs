@@ -1,8 +1,10 @@
-//! Whether the nodes' disks have lasted, and whether a power failure could lose any of their data.
+//! Whether the nodes' data was where faults and restarts treat it as a real host would.
 
 use raftq_common::Error;
 use raftq_harness::cluster::{Cluster, DiskUse};
 use raftq_harness::system::{Operation, Promise};
+
+const IF_NO_DATA: &str = "if a file has no data, add its name to `node.not_data` in the adapter";
 
 /// Lets only the changes count that the clients' writes may have caused.
 pub(super) fn begin(cluster: &Cluster) -> Result<(), Error> {
@@ -18,8 +20,7 @@ pub(super) fn end(cluster: &Cluster) -> Result<Option<String>, Error> {
     let hint = "let the nodes store their data in `{{ node.data }}`, or use `crash`";
     for (name, used) in &uses {
         if let DiskUse::Bypassed(what) = used {
-            let other = "if a file has no data, add its name to `node.not_data` in the adapter";
-            return Ok(Some(format!("the power failure of {name} {what}; {hint}; {other}")));
+            return Ok(Some(format!("the power failure of {name} {what}; {hint}; {IF_NO_DATA}")));
         }
     }
     let names: Vec<&str> = uses.iter().map(|(name, _)| *name).collect();
@@ -31,6 +32,20 @@ pub(super) fn end(cluster: &Cluster) -> Result<Option<String>, Error> {
             names.join(", ")
         )
     }))
+}
+
+/// Why a restart by raftq may have destroyed data, if so.
+pub(super) fn lost_file(cluster: &Cluster) -> Result<Option<String>, Error> {
+    for i in 0..cluster.size() {
+        if let Some(file) = cluster.lost_file(i)? {
+            return Ok(Some(format!(
+                "{} lost `{file}` at a restart, like all files in its `private_tmp` or `image`; \
+                 let the nodes store their data in `{{{{ node.data }}}}`; {IF_NO_DATA}",
+                cluster.name(i)
+            )));
+        }
+    }
+    Ok(None)
 }
 
 /// The nodes that have had a power failure, each with what it had stored.

@@ -4,7 +4,7 @@ use crate::Experiment;
 use raftq_common::Error;
 use raftq_common::check::CheckName;
 use raftq_common::time::Nanos;
-use raftq_harness::adapter::{Adapter, Preflight};
+use raftq_harness::adapter::{Adapter, EarlierData, Preflight};
 use raftq_harness::clients::{
     self, Barrier, Counts, Gate, HistoryWriter, Load, Plan, Sessions, Sticky,
 };
@@ -130,7 +130,10 @@ impl Loads {
         epoch: Duration,
     ) -> Result<Self, Error> {
         let lasting = run.adapter.recovers_within().max(run.scenario.recovers_within.into());
-        preflight(run, cluster, lasting.max(PREFLIGHT_MIN))?;
+        let run_id: String = match preflight(run, cluster, lasting.max(PREFLIGHT_MIN))? {
+            EarlierData::Absent => String::new(),
+            EarlierData::Unknown => std::iter::repeat_with(fastrand::lowercase).take(5).collect(),
+        };
         let (mut running, once) = (Vec::new(), written_once(run, cluster));
         let serving = Arc::default();
         for (i, spec) in run.scenario.loads.iter().chain(&once).enumerate() {
@@ -153,7 +156,8 @@ impl Loads {
                 .filter(|it| it.workload.name() == spec.workload.name());
             let plan = plan(spec, earlier.count(), cluster, gate, &serving, seed, epoch);
             let timeout = spec.timeout.max(least_timeout).into();
-            let plan = Plan { timeout, backs_off: run.running.is_some(), ..plan };
+            let plan =
+                Plan { timeout, backs_off: run.running.is_some(), run_id: run_id.clone(), ..plan };
             let workload = plan.workload;
             if plan.earlier > 0 && workload.description().is_exclusive {
                 let name = workload.name();
@@ -250,7 +254,7 @@ impl Loads {
 }
 
 /// Shows that the requests of the loads have their effect.
-fn preflight(run: &Experiment, cluster: &Cluster, limit: Duration) -> Result<(), Error> {
+fn preflight(run: &Experiment, cluster: &Cluster, limit: Duration) -> Result<EarlierData, Error> {
     let (adapter, loads) = (cluster.adapter(), &run.scenario.loads);
     let operations = |spec: &Spec| {
         spec.workload.for_extras(|it| adapter.has(it)).operations(&mix(spec, adapter))
@@ -360,6 +364,7 @@ fn plan(
     Plan {
         workload: spec.workload.for_extras(|it| cluster.adapter().has(it)),
         earlier,
+        run_id: String::new(),
         clients: spec.clients as usize,
         rate: spec.rate,
         keys: spec.keys as usize,

@@ -8,10 +8,6 @@ use raftq_harness::cluster::Cluster;
 pub const IN_MEMORY: &str =
     "no node has written a file into its data directory or its working directory";
 
-/// Added to a violated run whose nodes lose some of their files at each start.
-pub(super) const FRESH_FILES: &str = "each start of a node loses what it had written to its \
-    `private_tmp` or its `image`; its data has to be in `{{ node.data }}`";
-
 const NO_WRITE: &str = "the adapter has no `write`, so only elections were tested: a leader that a \
                         majority follows counts as a successful write";
 

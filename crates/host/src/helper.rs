@@ -63,7 +63,10 @@ impl Helper {
             Request::CheckFrozen => return self.pause(self.pressure.is_paused),
             Request::Thaw => return self.pause(false),
             Request::Sync => self.disk()?.sync().context(|| "syncing its disk".into())?,
-            Request::BeginLoad(not_data) => self.disk()?.begin_load(&not_data),
+            Request::WatchOutside { not_data, is_shipped } => {
+                self.disk()?.watch_outside(&not_data, is_shipped);
+            }
+            Request::BeginLoad => self.disk()?.begin_load(),
             Request::ReportDiskUse => return Ok(self.disk()?.report_use()),
         }
         Ok(Observed::DONE)
@@ -77,7 +80,7 @@ impl Helper {
         self.commands.follow(&self.processes);
         if is_start {
             if let Some(disk) = &mut self.disk {
-                disk.start(&self.family).context(|| "its disk".into())?;
+                disk.start(&self.processes).context(|| "its disk".into())?;
             }
             self.exposures.values().for_each(|exposure| exposure.restarted(&self.processes));
             self.pressure.restarted(&mut self.family)?;

@@ -8,11 +8,12 @@
 //! process/         privileges, priority, signals, tracing, and the loop's heartbeat
 //! recovery/        records each change to the host, and undoes it after a crash
 //! control_socket/  the transport of the API
+//! fanotify/        events of files
 //! bpf/             maps and programs, for copies of packets and for secrets of TLS
 //! doctor           what this host is missing; distribution: how to install it
 //! family           the processes of a node
 //! systemd          its services
-//! poll, terminal, loop_device, file_blocks, fanotify, new_names, fuse_cache, state_directory
+//! poll, terminal, loop_device, file_blocks, fuse_cache, state_directory
 //! ```
 
 #![allow(
@@ -31,7 +32,6 @@ pub mod firewall;
 pub mod fuse_cache;
 pub mod loop_device;
 pub mod net;
-pub mod new_names;
 pub mod packets;
 pub mod poll;
 pub mod process;

@@ -146,8 +146,8 @@ pub(super) struct NodeFields {
     pub(super) private_tmp: bool,
     /// Gives each node a file system of its own for its data directory.
     pub(super) disk: Option<FileSystem>,
-    /// Files outside its data directory that it reads again after a power failure, and that have
-    /// none of its data, such as `"*/app.log"`. A `*` matches any part of the path.
+    /// Files outside its data directory that it changes, and that have none of its data, such as
+    /// `"cache/*"`. A `*` matches any part of the path.
     #[serde(default)]
     pub(super) not_data: Vec<String>,
     /// Its ports by name. `client` is by default the same as `peer`.

@@ -53,6 +53,10 @@ pub fn shipped() -> impl Iterator<Item = &'static str> {
     SHIPPED.iter().map(|(name, _)| *name)
 }
 
+pub(super) fn is_shipped(text: &str) -> bool {
+    SHIPPED.iter().any(|(_, shipped)| *shipped == text)
+}
+
 /// Finds an adapter: its text, where it is from, and the requested variants.
 pub(super) fn text(what: &str) -> Result<(String, PathBuf, Vec<&str>)> {
     let (name, variants) = split(what);

@@ -2,7 +2,7 @@
 
 use super::file::NodeCommand;
 use super::image::Image;
-use super::{Adapter, Joining, NodePlace, about, cluster_fields};
+use super::{Adapter, Joining, NodePlace, about, cluster_fields, find};
 use crate::error::Context as _;
 use crate::process::PWD;
 use crate::system::Failure;
@@ -28,16 +28,23 @@ pub struct NodeLaunch {
 
 impl Adapter {
     /// The patterns of `node.not_data`.
-    #[must_use]
-    pub fn not_data(&self) -> &[String] {
+    pub(crate) fn not_data(&self) -> &[String] {
         &self.inner.file.node.not_data
     }
 
-    /// Whether each start of a node gets new files in places that usually last.
-    #[must_use]
-    pub fn has_fresh_files(&self) -> bool {
-        let node = &self.inner.file.node;
-        node.private_tmp || node.image.is_some()
+    /// Whether nodes are started just as an adapter of this release says.
+    pub(crate) fn is_shipped(&self) -> bool {
+        self.extra.is_empty() && find::is_shipped(&self.inner.source.text)
+    }
+
+    /// The directories that are new at each start of a node, though they usually last. Each has its
+    /// path from the node's root, as `raftq host node` mounts it, and the node's own name for it.
+    pub(crate) fn fresh_directories(&self) -> &'static [(&'static str, &'static str)] {
+        match &self.inner.file.node {
+            node if node.image.is_some() => &[("../upper", "/"), ("dev/shm", "/dev/shm")],
+            node if node.private_tmp => &[("tmp", "/tmp")],
+            _ => &[],
+        }
     }
 
     /// Returns what to start for node `i`.

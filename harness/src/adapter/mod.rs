@@ -110,7 +110,7 @@ pub use launch::NodeLaunch;
 pub(crate) use log::CleanLog;
 pub use members::{Member, Resolve, gives_up_tls, is_same_place, place_at};
 pub use paths::{Explains, NotFound};
-pub use preflight::Preflight;
+pub use preflight::{EarlierData, Preflight};
 pub use program::Program;
 pub use protos::Protos;
 pub(crate) use request_id::REPEATED_ID;

@@ -17,8 +17,8 @@ use std::time::Duration;
 const OLD: &str = "a";
 const NEW: &str = "b";
 
-/// The key that shows a later run that the cluster is not new.
-const USED: &str = "probe/used";
+/// The prefix of the key that shows a later run that the cluster is not new.
+const USED: &str = "probe/used/";
 
 /// The pause after all nodes were asked, and how long a first attempt waits for each effect.
 const STEP: Duration = Duration::from_millis(50);
@@ -46,6 +46,15 @@ pub struct Preflight<'a> {
     pub limit: Duration,
 }
 
+/// What is known about the data that a cluster had before the run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum EarlierData {
+    /// There is none, or the loads do not expect that.
+    Absent,
+    /// No request could show it, so the loads need keys that no earlier run has had.
+    Unknown,
+}
+
 /// A request that did not get the expected response.
 struct Unexpected {
     request: Request,
@@ -58,10 +67,11 @@ type Attempt = std::result::Result<(), Unexpected>;
 impl Preflight<'_> {
     /// Call it in the namespace of the clients. A wrong response is an error. A request without any
     /// usable response is in [`Adapter::not_found`] until it succeeds.
-    pub fn run(&self) -> Result<()> {
+    pub fn run(&self) -> Result<EarlierData> {
         let (adapter, sessions) = (self.adapter, self.nodes.iter().map(|_| None).collect());
         let promises = adapter.promises();
-        let Some(&promise) = promises.get(&Operation::Write) else { return Ok(()) };
+        let mut earlier = if self.is_new { EarlierData::Unknown } else { EarlierData::Absent };
+        let Some(&promise) = promises.get(&Operation::Write) else { return Ok(earlier) };
         let is_promised = |it| promises.get(&it).is_some_and(|it| *it != Promise::Nothing);
         let is_used = |it| self.used.contains(&it) && is_promised(it);
         let mut client = Client {
@@ -74,15 +84,12 @@ impl Preflight<'_> {
             reads: false,
         };
         if !client.works("write", Client::write)? || promise == Promise::Nothing {
-            return Ok(());
+            return Ok(earlier);
         }
         client.reads = is_promised(Operation::Read)
             && client.works("write", |it| it.read_back(|key| Request::Read { key }))?;
-        if self.is_new && client.reads && client.was_used() {
-            return Err(Error::input_with_hint(
-                "the nodes have started with the data of an earlier run",
-                "let them store it in `{{ node.data }}`, which is new in each run",
-            ));
+        if self.is_new && (client.reads || is_used(Operation::List)) {
+            earlier = client.earlier_data()?;
         }
         if adapter.has(Extra::LocalRead) {
             let read = |key| Request::Extra(Extra::LocalRead, json!({ "key": key }));
@@ -104,7 +111,7 @@ impl Preflight<'_> {
             client.works("write", Client::digest)?;
         }
         let missing = adapter.not_found().into_iter().find(|it| it.is_needed);
-        missing.map_or(Ok(()), |it| Err(self.error(&it.cause)))
+        missing.map_or(Ok(earlier), |it| Err(self.error(&it.cause)))
     }
 
     fn error(&self, why: &str) -> Error {
@@ -170,11 +177,28 @@ impl Client<'_> {
         Err(self.plan.error(&all.join("; ")))
     }
 
-    /// Whether the cluster has the key that each run leaves.
-    fn was_used(&mut self) -> bool {
-        let earlier = self.call(&Request::Read { key: USED.into() });
-        self.call(&Request::Write { key: USED.into(), value: NEW.into() });
-        earlier == Some(Response::Value(Some(NEW.into())))
+    /// Fails if the cluster has the key that each run leaves.
+    fn earlier_data(&mut self) -> Result<EarlierData> {
+        let (key, prefix) = (format!("{USED}{NEW}"), USED.into());
+        let request =
+            if self.reads { Request::Read { key: key.clone() } } else { Request::List { prefix } };
+        let is_mark = |pair: &(String, String)| pair.0 == key || pair.1 == NEW;
+        let was_used = match self.call(&request) {
+            Some(Response::Value(value)) => Some(value.as_deref() == Some(NEW)),
+            Some(Response::Listing(pairs)) => Some(pairs.iter().any(is_mark)),
+            _ => None,
+        };
+        // The next run would take a cluster without the key for new.
+        let mark = Request::Write { key, value: NEW.into() };
+        let is_marked = self.expect(mark, &Response::Done).is_ok();
+        match was_used {
+            Some(true) => Err(Error::input_with_hint(
+                "the nodes have started with the data of an earlier run",
+                "let them store it in `{{ node.data }}`, which is new in each run",
+            )),
+            Some(false) if is_marked => Ok(EarlierData::Absent),
+            _ => Ok(EarlierData::Unknown),
+        }
     }
 
     fn prefix(&self) -> String {

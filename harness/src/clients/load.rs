@@ -48,7 +48,8 @@ impl Load {
         }
         let threads = plan.clients + plan.observers().0;
         let name = plan.workload.description().key_prefix.to_string().repeat(plan.earlier + 1);
-        let keys = Arc::new(Keys::new(&name, plan.keys, Skew(plan.skew), plan.per_key));
+        let keys =
+            Arc::new(Keys::new(&(name + &plan.run_id), plan.keys, Skew(plan.skew), plan.per_key));
         let shared = Arc::new(Shared {
             keys,
             sessions,

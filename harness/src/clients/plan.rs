@@ -20,6 +20,8 @@ pub struct Plan {
     pub workload: &'static dyn Workload,
     /// The number of earlier loads with this workload. Each gets its own keys.
     pub earlier: usize,
+    /// Letters for the names of its keys, if an earlier run may have left the usual ones.
+    pub run_id: String,
     /// The number of clients, at least one.
     pub clients: usize,
     /// Calls per second of all clients together. By default, clients call as fast as they get

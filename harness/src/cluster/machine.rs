@@ -1,5 +1,6 @@
 //! The machine that a node runs on: its processes and its data.
 
+use super::fresh_files::FreshFiles;
 use super::log_files;
 use crate::Result;
 use crate::adapter::{Adapter, Joining, NodePlace, Program, raftq};
@@ -9,6 +10,7 @@ use crate::netns::Namespace;
 use crate::process::Launch;
 use crate::process_tree::ProcessTree;
 use nix::sys::signal::Signal;
+use raftq_common::clock::{now_ns, since_1970};
 use raftq_common::process::Stat;
 use raftq_core::rules::host_faults::{Activation, Observed, Request};
 use serde::{Deserialize, Serialize};
@@ -19,7 +21,7 @@ use std::os::fd::OwnedFd;
 use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;
 use std::process::ExitStatus;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 /// How long a node may take to end after SIGTERM.
 const STOP_MAX: Duration = Duration::from_secs(10);
@@ -47,10 +49,12 @@ pub enum NodeAction {
     End(String),
     /// Syncs its disk, if it has one of its own.
     Sync,
-    /// Sends [`Request::BeginLoad`], if it has a disk of its own.
+    /// Notes its files, and sends [`Request::BeginLoad`] if it has a disk of its own.
     BeginLoad,
     /// Sends [`Request::ReportDiskUse`], if it has a disk of its own.
     ReportDiskUse,
+    /// The remark names a file that a restart has lost since `BeginLoad`, and that may have data.
+    ReportLostFile,
 }
 
 /// Runs the processes of one node.
@@ -89,6 +93,7 @@ pub struct LocalNode {
     /// Started for its disk, or for the first fault of its host.
     helper: Option<Helper>,
     is_formatted: bool,
+    fresh_files: Option<FreshFiles>,
     pub(super) holds: Holds,
 }
 
@@ -105,6 +110,7 @@ impl LocalNode {
             exit: None,
             helper: None,
             is_formatted: false,
+            fresh_files: None,
             holds: Holds::default(),
         }
     }
@@ -147,6 +153,9 @@ impl LocalNode {
         };
         if !self.is_formatted {
             self.ask(&Request::Format(data, plan))?;
+            let (not_data, is_shipped) =
+                (self.adapter.not_data().to_vec(), self.adapter.is_shipped());
+            self.ask(&Request::WatchOutside { not_data, is_shipped })?;
             self.is_formatted = true;
         }
         self.ask(&Request::Write(files)).map(drop)
@@ -176,6 +185,7 @@ impl LocalNode {
             ended_by: Signal::SIGKILL,
         };
         self.exit = None;
+        self.fresh_files.iter_mut().for_each(|files| files.are_lost = true);
         let Some(helper) = &mut self.helper else {
             return ProcessTree::spawn(launch).map(|family| self.family = Some(family));
         };
@@ -183,6 +193,16 @@ impl LocalNode {
         family.await_stop()?;
         helper.ask(&Request::Adopt(family.pids()))?;
         self.family.insert(family).resume().map(drop)
+    }
+
+    fn begin_load(&mut self) -> Result<()> {
+        if let Some(&pid) = self.pids().first()
+            && !self.fresh_files.as_ref().is_some_and(|files| files.are_lost)
+        {
+            let now = UNIX_EPOCH + Duration::from(since_1970() + now_ns());
+            self.fresh_files = Some(FreshFiles::of(pid, self.adapter.fresh_directories(), now));
+        }
+        if self.is_formatted { self.ask(&Request::BeginLoad).map(drop) } else { Ok(()) }
     }
 
     fn kill(&mut self) -> Result<()> {
@@ -223,6 +243,8 @@ impl LocalNode {
 
     fn wipe(&mut self) -> Result<()> {
         self.keep_log_files();
+        // These are meant to be lost, too, unless a restart has lost them before.
+        self.fresh_files.take_if(|files| !files.are_lost);
         let NodePlace { name, data, .. } = &self.places[self.node];
         // A disk of its own is formatted at the next start.
         if self.adapter.disk().is_some() {
@@ -277,13 +299,16 @@ impl Machine for LocalNode {
             }
             NodeAction::End(rule) => return self.ask(&Request::End(rule.clone())),
             NodeAction::Sync if self.is_formatted => return self.ask(&Request::Sync),
-            NodeAction::BeginLoad if self.is_formatted => {
-                return self.ask(&Request::BeginLoad(self.adapter.not_data().to_vec()));
+            NodeAction::BeginLoad => self.begin_load()?,
+            NodeAction::ReportLostFile => {
+                let (files, present) = (self.fresh_files.as_ref(), self.pids().first().copied());
+                let lost = files.and_then(|it| it.lost(self.adapter.not_data(), present));
+                return Ok(Observed::Done(lost));
             }
             NodeAction::ReportDiskUse if self.helper.is_some() && self.adapter.disk().is_some() => {
                 return self.ask(&Request::ReportDiskUse);
             }
-            NodeAction::Sync | NodeAction::BeginLoad | NodeAction::ReportDiskUse => {}
+            NodeAction::Sync | NodeAction::ReportDiskUse => {}
         }
         Ok(Observed::DONE)
     }

@@ -14,6 +14,7 @@
 //! start_errors    explains why a cluster has not come up
 //! listening       the ports at which a node listens
 //! panics          the panic in its log that ended it; log_files: its logs among its data
+//! stored          where the nodes keep their data; fresh_files: what a restart loses
 //! members         adds, removes and replaces members; leadership and snapshots
 //! ```
 
@@ -21,6 +22,7 @@ mod adapter_check;
 mod exit_monitor;
 mod exits;
 mod expected_exits;
+mod fresh_files;
 mod listening;
 mod log_files;
 mod machine;
@@ -30,6 +32,7 @@ mod panics;
 mod place;
 mod roles;
 mod start_errors;
+mod stored;
 
 use crate::adapter::{Adapter, NodePlace, Program};
 use crate::clock::{Deadline, interrupted, now, wait_for};
@@ -412,17 +415,6 @@ impl Cluster {
     pub fn end(&self, i: usize, rule: &str) -> Result<Observed> {
         let joining = self.joining(i);
         self.node(i).end(rule, &joining)
-    }
-
-    /// What the nodes have written outside their disks so far is no data of the load.
-    pub fn begin_load(&self) -> Result<()> {
-        (0..self.size()).try_for_each(|i| self.node(i).begin_load())
-    }
-
-    /// How node `i` has used its disk from the last call until a power failure, if one came.
-    /// Fails if the helper that serves the disk has ended.
-    pub fn disk_use(&self, i: usize) -> Result<Option<DiskUse>> {
-        self.node(i).disk_use()
     }
 
     /// Fails if a wait of node `i` was left uncorrected after its clock faults had ended.

@@ -230,10 +230,18 @@ impl Node {
 
     /// What it has written outside its disk so far is no data of the load.
     pub(super) fn begin_load(&mut self) -> Result<()> {
-        if self.adapter.disk().is_some() {
+        if self.adapter.disk().is_some() || !self.adapter.fresh_directories().is_empty() {
             self.machine.act(&NodeAction::BeginLoad)?;
         }
         Ok(())
+    }
+
+    /// A file that a restart has lost, and that may have had data.
+    pub(super) fn lost_file(&mut self) -> Result<Option<String>> {
+        if self.adapter.fresh_directories().is_empty() {
+            return Ok(None);
+        }
+        Ok(self.machine.act(&NodeAction::ReportLostFile)?.remark())
     }
 
     /// How it has used its disk from the last call until a power failure, if one came.

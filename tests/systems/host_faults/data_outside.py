@@ -8,7 +8,6 @@ import ctypes
 import json
 import mmap
 import os
-import shutil
 import socket
 import sys
 import time
@@ -43,14 +42,14 @@ def obey(order, path, line):
             mapped[0] += 1
             kept.append(mapped)
     elif order == "scatter":
-        for number in range(300):
-            path.with_name(f"{number}").write_bytes(line)
+        for number in range(33_000):
+            path.with_name(f"{number}").touch()
     else:
         make_name(order, path.with_name(f"term-{time.monotonic_ns()}"))
 
 
 def make_name(order, new):
-    temporary = Path("/tmp", f"{new.parents[1].name}-temporary")
+    started = new.with_name("started")
     if order == "link":
         new.symlink_to("n2")
     elif order == "relink":
@@ -58,31 +57,40 @@ def make_name(order, new):
         new.rename(new.with_name("vote"))
     elif order == "touch":
         new.touch()
-    elif order == "mkdir":
-        new.mkdir()
-    elif order == "link_to_file":
-        new.symlink_to("state")
     elif order == "write":
         new.write_text("yes")
-    elif order == "rename":
-        new.with_name("state").rename(new)
-    elif order == "remove":
-        new.with_name("started").unlink()
+    elif order == "mkdir":
+        new.mkdir()
+    elif order == "mkdir_deep":
+        new.with_name("logs").joinpath("of", "start", new.name).mkdir()
+    elif order == "touch_in_logs":
+        new.with_name("logs").joinpath(new.name).touch()
+    elif order == "touch_in_shm":
+        Path("/dev/shm", new.name).touch()
     elif order == "rotate_log":
         new.with_suffix(".log.1").touch()
         new.symlink_to(new.with_suffix(".log.1"))
     elif order == "touch_briefly":
         new.touch()
         new.unlink()
-    elif order == "make_temporary":
-        (temporary / "empty").mkdir(parents=True)
-    elif order == "remove_temporary":
-        shutil.rmtree(temporary)
-    elif order == "touch_again":
-        new.with_name("started").unlink()
-        new.with_name("started").touch()
+    elif order == "unpack_library":
+        new.with_suffix(".so").write_bytes(b"\0")
+    elif order in ("remove", "touch_again", "set_attribute"):
+        started.unlink(missing_ok=True)
+        if order != "remove":
+            started.touch()
+        if order == "set_attribute":
+            os.setxattr(started, "user.vote", b"n2")
     else:
         raise ValueError(order)
+
+
+def obey_in_child(*arguments):
+    if os.fork() == 0:
+        obey(*arguments)
+        os._exit(0)
+    if os.wait()[1] != 0:
+        raise OSError("the child has failed")
 
 
 def serve(setup, ready):
@@ -95,6 +103,7 @@ def serve(setup, ready):
     if not path.exists():
         path.write_bytes(line)
     path.with_name("started").touch()
+    path.with_name("logs").joinpath("of", "start").mkdir(parents=True, exist_ok=True)
     server = socket.socket(socket.AF_UNIX)
     server.bind(ADDRESS)
     server.listen()
@@ -102,7 +111,7 @@ def serve(setup, ready):
     while True:
         with server.accept()[0] as client:
             for order in client.recv(4096).decode().split():
-                obey(order, path, line)
+                (obey_in_child if setup["forks"] else obey)(order, path, line)
             client.send(b"done")
 
 

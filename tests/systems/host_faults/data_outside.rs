@@ -15,10 +15,14 @@ const SCRIPT: &str =
     concat!(env!("CARGO_MANIFEST_DIR"), "/tests/systems/host_faults/data_outside.py");
 
 fn cut_power(directory: &Scratch, adapter: &str) -> Ran {
+    run_one(directory, adapter, "{ node: n1, do: power_failure, for: 100ms }")
+}
+
+fn run_one(directory: &Scratch, adapter: &str, rule: &str) -> Ran {
     let path = directory.path().join("adapter.yaml");
     fs::write(&path, adapter).expect("it is written");
-    let rules = "rules: [{ node: n1, do: power_failure, for: 100ms }]\nchecks: [recovers]";
-    run_text(&scenario(&format!("adapter: {}, nodes: 1", path.display()), rules), &[])
+    let rules = format!("rules: [{rule}]\nchecks: [recovers]");
+    run_text(&scenario(&format!("adapter: {}, nodes: 1", path.display()), &rules), &[])
 }
 
 #[test]
@@ -35,9 +39,22 @@ fn a_loss_of_data_that_was_never_on_the_disk_is_explained() {
     let directory = Scratch::new("rqunit").expect("a directory");
     let adapter = ETCD.replace("{{ node.data }}", "/tmp/own");
     let adapter = adapter.replace("  join_args:", "  private_tmp: true\n  join_args:");
-    let ran = cut_power(&directory, &adapter);
-    must_end(&ran, 1, "undecided run          the power failure of n1 could lose no data");
-    must_end(&ran, 1, "each start of a node loses what it had written to its `private_tmp`");
+    must_end(&cut_power(&directory, &adapter), 2, "n1 lost `/tmp/own/etcd/member/");
+    let crash = "{ node: n1, do: crash, for: 100ms }";
+    must_end(&run_one(&directory, &adapter, crash), 2, "n1 lost `/tmp/own/etcd/member/");
+}
+
+#[test]
+fn a_file_that_each_start_writes_again_excuses_no_violation() {
+    let directory = Scratch::new("rqunit").expect("a directory");
+    for (text, code) in [("same", 1), ("$$", 2)] {
+        let script = format!("echo {text} >/tmp/settings; rm -rf {{{{ node.data }}}}/etcd");
+        let keys = format!("private_tmp: true\n  before: [{{ command: [sh, -c, '{script}'] }}]");
+        let adapter = ETCD.replace("join_args:", &format!("{keys}\n  join_args:"));
+        let ran = run_one(&directory, &adapter, "{ node: n1, do: crash, for: 100ms }");
+        assert_eq!(ran.code, Some(code), "{}", ran.said());
+        assert_eq!(ran.said().contains("n1 lost `/tmp/settings` at a restart"), code == 2);
+    }
 }
 
 #[test]
@@ -65,7 +82,10 @@ fn a_file_of_the_first_start_is_data_if_it_changes_later_unless_the_adapter_says
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Place {
     Directory,
+    /// These two are watched directory by directory.
     Ramfs,
+    Overlay,
+    BtrfsSubvolume,
     Fuse,
     /// The node runs as another user, and root may not enter.
     FuseOfUser,
@@ -75,19 +95,30 @@ enum Place {
     Unshared,
 }
 
-const PLACES: [Place; 6] = {
-    use Place::{Directory, Fuse, FuseOfUser, PrivateTmp, Ramfs, Unshared};
-    [Directory, Ramfs, Fuse, FuseOfUser, PrivateTmp, Unshared]
+/// The last two have a server, which no power failure of the node reaches.
+const PLACES: [Place; 8] = {
+    use Place::{
+        BtrfsSubvolume, Directory, Fuse, FuseOfUser, Overlay, PrivateTmp, Ramfs, Unshared,
+    };
+    [Directory, Ramfs, Overlay, BtrfsSubvolume, PrivateTmp, Unshared, Fuse, FuseOfUser]
 };
 
 const CHANGES: [&str; 4] = ["append", "append_and_keep_open", "replace", "map_and_change"];
 const USES: [&str; 3] = ["read", "map_to_read", "map_briefly"];
+
+const NEW_NAMES: [&str; 8] =
+    ["link", "relink", "touch", "write", "mkdir", "mkdir_deep", "touch_in_logs", "touch_in_shm"];
+/// These concern `started`, which each start makes unless it exists.
+const OLD_NAME: [&str; 3] = ["remove", "set_attribute", "touch_again"];
+const HARMLESS: [&str; 3] = ["rotate_log", "touch_briefly", "unpack_library"];
 
 /// What a node does with one file outside its disk.
 #[derive(Debug)]
 struct Case {
     place: Place,
     is_text: bool,
+    /// Whether each order is done by a process that ends at once.
+    forks: bool,
     /// The orders after each start, and the fault that follows them.
     starts: Vec<(Vec<&'static str>, Option<&'static str>)>,
 }
@@ -113,35 +144,64 @@ impl Case {
             let orders = orders.into_iter().filter_map(|(it, is_due)| it.filter(|_| is_due));
             (orders.collect(), fault.filter(|_| number + 1 < count))
         };
-        Self { place, is_text, starts: (0..count).map(start).collect() }
+        Self { place, is_text, forks: false, starts: (0..count).map(start).collect() }
+    }
+
+    fn draw_names(seed: u64) -> Self {
+        let (mut case, mut rng) = (Self::draw(seed), Rng::with_seed(!seed));
+        (case.place, case.forks) = (PLACES[seed as usize % (PLACES.len() - 2)], rng.bool());
+        for (orders, _) in &mut case.starts {
+            let kinds = [&NEW_NAMES[..], &OLD_NAME, &HARMLESS, &HARMLESS];
+            let order = |_| rng.choice(kinds).and_then(|kind| rng.choice(kind)).copied();
+            *orders = (0..2).filter_map(order).collect();
+            orders.retain(|it| *it != "set_attribute" || case.place != Place::Ramfs);
+        }
+        case
+    }
+
+    /// Whether the names differ from those of the first start at a power failure, and at the end.
+    fn expected_for_names(&self) -> (bool, bool) {
+        let (mut has_new, mut has_attribute, mut at_failure) = (false, false, false);
+        let mut differs = false;
+        for (orders, fault) in &self.starts {
+            let mut is_removed = false;
+            for order in orders {
+                has_new |= NEW_NAMES.contains(order);
+                if OLD_NAME.contains(order) {
+                    (is_removed, has_attribute) = (*order == "remove", *order == "set_attribute");
+                }
+            }
+            differs = is_removed || has_attribute;
+            at_failure |= (has_new || differs) && *fault == Some("power_failure");
+        }
+        (at_failure, at_failure || differs)
     }
 
     /// Whether the run has to be undecided, and whether it may be.
     fn expected(&self) -> (bool, bool) {
         // Each is a pair, too: for certain, and possibly.
         let [mut survived, mut doubt] = [(false, false); 2];
+        let mut has_survived = false;
         // The first start writes the file, which counts if it changes at any time.
         let mut orders = self.starts.iter().flat_map(|(orders, _)| orders);
         let mut changed = (false, orders.any(|it| CHANGES.contains(it)));
-        for (number, (orders, fault)) in self.starts.iter().enumerate() {
+        for (orders, fault) in &self.starts {
             for &order in orders {
                 let reads = ["read", "map_to_read"].contains(&order);
                 let maps = ["map_briefly", "map_and_change"].contains(&order);
-                // A mapping of text that ends soon looks like the opening of a log.
-                let lasts = order == "map_and_change" && fault.is_none();
-                doubt.0 |= survived.0 && (reads || maps && (lasts || !self.is_text));
+                doubt.0 |= survived.0 && (reads || maps);
+                // A mapping is recognized by its name.
+                doubt.1 |= has_survived && maps;
                 doubt.1 |= survived.1 && order != "replace" && (reads || maps || !self.is_text);
                 if order == "replace" {
                     survived = (false, false);
                 }
-                // Mounts that a node makes at a restart are found a little later.
-                let is_watched = self.place != Place::Unshared || number == 0;
-                changed.0 |= CHANGES.contains(&order) && is_watched;
-                changed.0 &= order != "replace" || is_watched;
+                changed.0 |= CHANGES.contains(&order);
                 changed.1 |= CHANGES.contains(&order) || maps;
             }
             if *fault == Some("power_failure") {
                 survived = (survived.0 | changed.0, survived.1 | changed.1);
+                has_survived |= survived.1;
                 if [Place::Fuse, Place::FuseOfUser].contains(&self.place) {
                     doubt = (doubt.0 | changed.0, doubt.1 | changed.1);
                 }
@@ -153,6 +213,14 @@ impl Case {
     fn mount(&self, at: &Path) -> Option<Mounted> {
         let command = match self.place {
             Place::Ramfs => "mount -t ramfs none $0",
+            Place::Overlay => {
+                "cd $0/.. && mkdir -p lower/logs upper work && \
+                 mount -t overlay none -o lowerdir=lower,upperdir=upper,workdir=work $0"
+            }
+            Place::BtrfsSubvolume => {
+                "truncate -s 128M $0.image && mkfs.btrfs -q $0.image && mount $0.image $0 && \
+                 btrfs -q subvolume create $0/part && umount $0 && mount -o subvol=part $0.image $0"
+            }
             Place::Fuse => "mkdir $0.below && bindfs $0.below $0",
             Place::FuseOfUser => {
                 "mkdir -m 777 $0.below && chmod 755 $0/.. && caps=+sys_admin,+dac_override && \
@@ -175,6 +243,7 @@ impl Case {
             "directory": directory.path(),
             "file": files.join("state"),
             "is_text": self.is_text,
+            "forks": self.forks,
             "is_nobody": self.place == Place::FuseOfUser,
             "unshares": self.place == Place::Unshared,
         });
@@ -198,15 +267,14 @@ impl Case {
     }
 }
 
-/// `RAFTQ_DATA_OUTSIDE=500` tries more seeds.
-#[test]
-fn a_file_outside_is_data_if_the_node_uses_it_after_a_power_failure() {
+/// `RAFTQ_DATA_OUTSIDE=500` tries more seeds. `draw` also says whether a run has to be undecided,
+/// and whether it may be, with one of these `words`.
+fn try_seeds(draw: fn(u64) -> (Case, (bool, bool)), words: &[&str]) {
     let count = std::env::var("RAFTQ_DATA_OUTSIDE").map_or(12, |it| it.parse().expect("a number"));
     let (mut held, mut undecided) = (0, 0);
     for seed in 0..count {
-        let case = Case::draw(seed);
-        let (ran, (must, may)) = (case.run(), case.expected());
-        let words = ["/files/state`, which the node had changed", "` is on NFS, SMB or FUSE"];
+        let (case, (must, may)) = draw(seed);
+        let ran = case.run();
         let has_doubt = words.iter().any(|it| ran.said().contains(it));
         let is_right =
             if has_doubt { may && ran.code == Some(2) } else { !must && ran.code == Some(0) };
@@ -218,23 +286,22 @@ fn a_file_outside_is_data_if_the_node_uses_it_after_a_power_failure() {
 }
 
 #[test]
-fn more_changed_files_than_raftq_can_follow_are_a_doubt() {
-    let starts = vec![(vec!["scatter"], Some("power_failure")), (vec![], None)];
-    let ran = Case { place: Place::Directory, is_text: true, starts }.run();
-    must_end(&ran, 2, "it changed more than 256, such as");
+fn a_file_outside_is_data_if_the_node_uses_it_after_a_power_failure() {
+    let draw = |seed| (Case::draw(seed), Case::draw(seed).expected());
+    try_seeds(draw, &["/state`, which the node had changed", "such as on NFS, FUSE"]);
 }
 
 #[test]
-fn a_changed_name_may_be_data() {
-    for order in ["link", "relink", "link_to_file", "touch", "write", "mkdir", "rename", "remove"] {
-        let starts = vec![(vec![order], Some("power_failure")), (vec![], None)];
-        let ran = Case { place: Place::Directory, is_text: true, starts }.run();
-        must_end(&ran, 2, "`, a name that the node had made or removed");
-    }
-    let harmless = vec!["rotate_log", "touch_briefly", "touch_again", "make_temporary"];
-    let starts = vec![(harmless, Some("power_failure")), (vec!["remove_temporary"], None)];
-    let ran = Case { place: Place::Directory, is_text: true, starts }.run();
-    assert_eq!(ran.code, Some(0), "{}", ran.said());
+fn a_changed_name_outside_may_be_data() {
+    let draw = |seed| (Case::draw_names(seed), Case::draw_names(seed).expected_for_names());
+    try_seeds(draw, &[", which the node had made or removed"]);
+}
+
+#[test]
+fn more_changed_files_than_raftq_can_follow_are_a_doubt() {
+    let starts = vec![(vec!["scatter"], Some("power_failure")), (vec![], None)];
+    let ran = Case { place: Place::Ramfs, is_text: true, forks: false, starts }.run();
+    must_end(&ran, 2, "it changed thousands, such as");
 }
 
 #[test]

@@ -21,7 +21,6 @@ mod situations;
 use super::fast_clocks::FastClocks;
 use super::rejoins::Rejoined;
 use crate::Experiment;
-use crate::notes::FRESH_FILES;
 use crate::partitions::Partition;
 use liveness::doubts::Recorded;
 use raftq_common::check::CheckName;
@@ -129,6 +128,8 @@ pub struct Findings {
     pub missed_leader: Option<&'static str>,
     /// Why the power failures have tested nothing.
     pub unused_disks: Option<String>,
+    /// Why a restart may have destroyed data.
+    pub lost_file: Option<String>,
     /// Why the leader that the nodes report is in doubt.
     pub several_leaders: Option<&'static str>,
     /// What helps to understand the result.
@@ -171,8 +172,6 @@ pub(crate) fn summarize(
     }));
     let also_checked = also_checked(&found, &network);
     let (scenario, faults_ns) = (&run.scenario, found.faults_ns);
-    let is_violated = decided.checks.iter().any(|it| it.verdict == CheckVerdict::Violated);
-    let fresh = (is_violated && run.adapter.has_fresh_files()).then(|| FRESH_FILES.to_owned());
     Summary {
         version: VERSION,
         scenario: scenario.name.clone(),
@@ -200,7 +199,7 @@ pub(crate) fn summarize(
         done: found.done,
         calls: found.loads.iter().map(|one| (one.workload.name(), one.counts.clone())).collect(),
         unmatched: run.adapter.unmatched(),
-        notes: found.notes.into_iter().chain(fresh).collect(),
+        notes: found.notes,
         is_in_memory: found.is_in_memory,
         panics: found.panics,
         network,
@@ -362,6 +361,8 @@ impl Recording<'_> {
         gaps.extend(found.missed_leader.map(|why| self.gap(Missing::Fault, why, found.faults_ns)));
         let unused = found.unused_disks.iter();
         gaps.extend(unused.map(|why| self.gap(Missing::Fault, why, found.faults_ns)));
+        let lost = found.lost_file.iter();
+        gaps.extend(lost.map(|why| self.gap(Missing::Data, why, found.faults_ns)));
         // Every node has run, so each has sent messages.
         let unread = network.wire.iter().filter(|wire| !wire.unread_nodes.is_empty());
         gaps.extend(unread.map(|wire| {

@@ -14,8 +14,7 @@
 //!   writes.rs     writes;  torn.rs  the parts of them that survive it
 //!   unsynced.rs   pages, and those that a failed sync has not written
 //!   syncfs.rs     notices `syncfs`
-//! data_outside.rs  data that the node keeps on its other mounts (other_mounts.rs,
-//!               names_outside.rs)
+//! outside/      data that the node keeps on its other mounts
 //! ```
 //!
 //! `hang` blocks operations in the layer and does not freeze the file system, which would stay
@@ -24,7 +23,6 @@
 mod auto_da_alloc;
 mod cache;
 mod caller;
-mod data_outside;
 mod device;
 mod faults;
 mod file_state;
@@ -34,8 +32,7 @@ mod last_operations;
 mod layer;
 mod mounted;
 mod names;
-mod names_outside;
-mod other_mounts;
+mod outside;
 mod passthrough;
 mod reads_writes;
 mod sweep;
@@ -46,7 +43,6 @@ mod unsynced;
 mod writes;
 
 use crate::lock;
-use data_outside::{DataOutside, not_watched};
 use device::Device;
 use faults::Faults;
 use fuser::INodeNo;
@@ -55,13 +51,14 @@ use names::Names;
 use nix::libc::O_TMPFILE;
 use nix::mount::{MsFlags, mount, umount};
 use nix::sched::{CloneFlags, unshare};
+use outside::{DataOutside, not_watched};
 use raftq_common::clock::{since, wait_for};
 use raftq_common::disk_report::DiskReport;
 use raftq_common::error::{Context, Error, Result};
 use raftq_common::host_fault::{Damage, DiskPlan, FileSystem, IoFault};
+use raftq_common::not_data::NotData;
 use raftq_common::process::{self, Signal};
 use raftq_core::rules::host_faults::Observed;
-use raftq_kernel::family::Family;
 use raftq_kernel::loop_device;
 use rustix::fs::{FallocateFlags, fallocate, syncfs};
 use std::collections::BTreeMap;
@@ -112,7 +109,7 @@ pub(crate) struct Disk {
     /// How many changes the layer had counted at the first power failure.
     changes_before_failure: Option<u64>,
     has_lost_power: bool,
-    outside: io::Result<DataOutside>,
+    outside: Option<io::Result<DataOutside>>,
 }
 
 impl Disk {
@@ -139,7 +136,7 @@ impl Disk {
             filled_by: BTreeMap::new(),
             changes_before_failure: None,
             has_lost_power: false,
-            outside: DataOutside::new(),
+            outside: None,
         };
         disk.format().map(|()| disk)
     }
@@ -219,29 +216,39 @@ impl Disk {
     }
 
     /// These processes are about to run the node's program.
-    pub(crate) fn start(&mut self, node: &Family) -> io::Result<()> {
+    pub(crate) fn start(&mut self, node: &[u32]) -> io::Result<()> {
         let layer = self.layer.as_ref().map(|it| it.below.device);
         let devices = layer.into_iter().chain([self.device.file.metadata()?.rdev()]).collect();
-        if let Ok(outside) = &self.outside {
-            outside.start(node, devices);
+        if let Some(Ok(outside)) = &self.outside
+            && let Err(e) = outside.start(node, devices)
+        {
+            self.outside = Some(Err(e));
         }
         Ok(())
     }
 
+    /// Responds to `Request::WatchOutside`.
+    pub(crate) fn watch_outside(&mut self, not_data: &[String], is_shipped: bool) {
+        let not_data = NotData::new(not_data.iter().map(String::as_str));
+        if self.outside.is_none() && !not_data.has_all_below("/".as_ref()) {
+            self.outside = Some(DataOutside::new(not_data, is_shipped, self.plan.sync_after_start));
+        }
+    }
+
     /// Responds to `Request::BeginLoad`.
-    pub(crate) fn begin_load(&self, not_data: &[String]) {
-        self.outside.iter().for_each(|it| it.begin_load(not_data, self.plan.sync_after_start));
+    pub(crate) fn begin_load(&self) {
+        self.outside.iter().flatten().for_each(DataOutside::begin_load);
     }
 
     /// Responds to `Request::ReportDiskUse`.
     pub(crate) fn report_use(&mut self) -> Observed {
         self.faults.take_changes();
         let count = self.changes_before_failure.take().map(DiskReport::Affected);
-        let doubt = match &self.outside {
-            _ if !std::mem::take(&mut self.has_lost_power) => None,
+        let has_lost_power = std::mem::take(&mut self.has_lost_power);
+        let doubt = self.outside.as_ref().filter(|_| has_lost_power).and_then(|it| match it {
             Ok(outside) => outside.doubt(),
-            Err(e) => Some(not_watched(&format!("fanotify: {e}"))),
-        };
+            Err(e) => Some(not_watched(&e.to_string())),
+        });
         doubt.map(Observed::Missed).or(count.map(Observed::Disk)).unwrap_or(Observed::DONE)
     }
 
@@ -292,7 +299,7 @@ impl Disk {
             remarks.extend(tearing.map(|it| it.keep_parts(root, writes)).transpose()?);
             Ok(())
         })?;
-        remarks.extend(self.outside.iter().find_map(DataOutside::lose_power));
+        self.outside.iter().flatten().for_each(DataOutside::lose_power);
         Ok((!remarks.is_empty()).then(|| remarks.join("; ")))
     }
 

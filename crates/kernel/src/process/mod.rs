@@ -8,6 +8,7 @@
 //! heartbeat     shows the guardian that the verdict loop runs
 //! signals       signals as a descriptor; environment: variables for all children
 //! go_probe      the secrets of TLS in Go processes
+//! perf_records  the forks and mappings of a process and its descendants
 //! ptrace, vdso  tracing, and the clock functions of another process
 //! ```
 
@@ -18,6 +19,7 @@ pub mod environment;
 pub mod go_probe;
 pub mod heap;
 pub mod heartbeat;
+pub mod perf_records;
 pub mod ptrace;
 pub mod rootless;
 pub mod sched;

@@ -233,6 +233,7 @@ impl Foreign {
             | NodeAction::Wipe
             | NodeAction::Sync
             | NodeAction::BeginLoad
+            | NodeAction::ReportLostFile
             | NodeAction::ReportDiskUse => Err("raftq did not start it".into()),
             NodeAction::Pause => {
                 match self.watchdog(&site.nodes[node]).filter(|_| !claim.is_disposable()) {

@@ -90,7 +90,7 @@ operations:
   write:
     promise: linearizable
     command: [tee, 'DIRECTORY/{{ key | percent }}']
-    stdin: '{"done": true, "value": "{{ value }}"}'
+    stdin: '{"done": true, "key": "{{ key }}", "value": "{{ value }}"}'
     answers: [{ when: body.done, is: done }, { is: refused }]
   read:
     promise: stale
@@ -114,6 +114,34 @@ fn preflight(from: &str, to: &str, limit: Duration) -> Result<Vec<NotFound>> {
     Preflight { adapter, nodes, leader: 0, used, compares_replicas: true, is_new: false, limit }
         .run()?;
     Ok(adapter.not_found())
+}
+
+#[test]
+fn the_data_of_an_earlier_run_is_refused_or_avoided() {
+    let twice = |from: &str, to: &str| {
+        let directory = tempfile::tempdir().expect("a directory");
+        let text =
+            STORE.replace(from, to).replace("DIRECTORY", &directory.path().to_string_lossy());
+        let adapter = &read(&text, &[]).expect("an adapter");
+        let nodes = &[place_at("127.0.0.1:2", "n1", None).expect("a place")];
+        let (used, compares_replicas, is_new) = (vec![Operation::List], false, true);
+        let it =
+            Preflight { adapter, nodes, leader: 0, used, compares_replicas, is_new, limit: LIMIT };
+        [(); 2].map(|()| it.run().map_err(|e| e.to_string().contains("an earlier run")))
+    };
+    let (refused, avoided) = ([Ok(EarlierData::Absent), Err(true)], Ok(EarlierData::Unknown));
+    assert_eq!(twice("a test", "unchanged"), refused);
+    // An absent key is an error.
+    assert_eq!(twice(", { value: none }", ""), [avoided, Err(true)]);
+    let read =
+        &STORE[STORE.find("  read:").expect("it has one")..STORE.find("  remove:").expect("too")];
+    assert_eq!(twice(read, ""), [avoided; 2]);
+    let list = r#"  list:
+    promise: stale
+    command: [sh, -c, 'echo [$(grep -shv ^$ $0* | paste -sd,)]', 'DIRECTORY/{{ prefix | percent }}']
+    answers: [{ listing: body }]
+"#;
+    assert_eq!(twice(read, list), refused);
 }
 
 #[test]

@@ -32,6 +32,7 @@ fn plan(workload: &'static dyn Workload) -> Plan {
         backs_off: false,
         timeout: Duration::from_millis(200),
         earlier: 0,
+        run_id: String::new(),
         settings: [].into(),
         sticky: Sticky::None,
         per_key: 60,

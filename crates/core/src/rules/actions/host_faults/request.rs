@@ -54,8 +54,15 @@ pub enum Request {
     Thaw,
     /// Write all that is on the disk through, as `sync` does.
     Sync,
-    /// The node has started. Files outside its disk that match these patterns are not its data.
-    BeginLoad(Vec<String>),
+    /// Look for data outside the disk, from the node's next start on.
+    WatchOutside {
+        /// The patterns of files that have none.
+        not_data: Vec<String>,
+        /// Whether the node is started as a shipped adapter says, and so has no data in names.
+        is_shipped: bool,
+    },
+    /// The node has started.
+    BeginLoad,
     /// Count the node's changes of its disk from now on. If the disk has lost its power since the
     /// last such request, the response has the count until the first time, or names data that was
     /// found outside.

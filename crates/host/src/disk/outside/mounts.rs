@@ -1,0 +1,189 @@
+//! Watches each mount of a node in the best way that its file system allows.
+
+use super::directories::Directories;
+use super::file_systems::FileSystems;
+use super::mount_marks::MountMarks;
+use super::quoted;
+use nix::sys::fanotify::Fanotify;
+use raftq_common::mounts::{self, Mount};
+use raftq_common::not_data::NotData;
+use raftq_kernel::fanotify::handles::Event;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+/// The file systems that store no files.
+const OF_KERNEL: &str = "autofs binfmt_misc bpf cgroup cgroup2 configfs debugfs devpts devtmpfs \
+    efivarfs fusectl hugetlbfs mqueue nfsd nsfs proc pstore rpc_pipefs securityfs selinuxfs sysfs \
+    tracefs";
+
+/// These pass each change of a name to a server before they return, so a node's power failure loses
+/// none. Any call may block.
+const SERVED: &str = "9p afs beegfs ceph cifs fakeowner fuse fuseblk gpfs lustre nfs nfs4 smb3 \
+    vboxsf virtiofs";
+
+/// Such a file system ends with the node, if only the node has mounted it.
+const VOLATILE: &str = "overlay ramfs tmpfs";
+
+/// The names under which runtimes mount the files of their containers.
+const OF_CONTAINERS: [&str; 2] = ["merged", "rootfs"];
+
+pub(super) struct Mounts {
+    not_data: NotData,
+    /// Whether the node is known to keep no data in names outside its disk.
+    is_shipped: bool,
+    /// The devices of the disk and of its layer.
+    disk: Vec<u64>,
+    file_systems: FileSystems,
+    directories: Vec<Directories>,
+    pub(super) marks: MountMarks,
+    /// Whether the names of this process's mounts are watched, by device and mount point.
+    has_names: BTreeMap<(u64, PathBuf), bool>,
+    /// The mounts that have had a mark since the node's last start.
+    marked: BTreeSet<u64>,
+    /// Why a mount is not watched.
+    error: Option<String>,
+}
+
+impl Mounts {
+    pub(super) fn new(not_data: NotData, is_shipped: bool) -> io::Result<Self> {
+        Ok(Self {
+            not_data,
+            is_shipped,
+            disk: Vec::new(),
+            file_systems: FileSystems::new()?,
+            directories: Vec::new(),
+            marks: MountMarks::default(),
+            has_names: BTreeMap::new(),
+            marked: BTreeSet::new(),
+            error: None,
+        })
+    }
+
+    /// The node starts with a disk on these devices. The mounts that it had made have ended.
+    pub(super) fn start(&mut self, disk: Vec<u64>) {
+        self.disk = disk;
+        self.marked.clear();
+        self.marks.forget_except(&mounts::own().iter().map(|mount| mount.id).collect());
+    }
+
+    /// Watches the new mounts of these processes; `group` is for those that show no names. Returns
+    /// one that the node has made itself, and may have changed unnoticed.
+    pub(super) fn search(
+        &mut self,
+        processes: &[u32],
+        group: impl FnOnce() -> io::Result<Arc<Fanotify>>,
+    ) -> io::Result<Option<PathBuf>> {
+        // The host may add and remove mounts meanwhile.
+        let mut own = mounts::own();
+        let of_process = |&pid| {
+            let all = self.with_files(mounts::of(pid).unwrap_or_default());
+            all.into_iter().map(move |mount| (pid, mount))
+        };
+        let mut of_node: Vec<(u32, Mount)> = processes.iter().flat_map(of_process).collect();
+        if of_node.is_empty() {
+            return Ok(None);
+        }
+        let latest = mounts::own();
+        own.extend(latest.iter().cloned());
+        for mount in self.with_files(latest) {
+            let key = (mount.device, mount.at.clone());
+            if !self.has_names.contains_key(&key) {
+                let has_names = self.watch_names(&mount);
+                self.has_names.insert(key, has_names);
+            }
+        }
+        of_node.retain(|(_, mount)| self.needs_mark(mount, &own));
+        let mut made_by_node = None;
+        for (_, mount) in &of_node {
+            if self.marked.insert(mount.id) && own.iter().all(|it| it.id != mount.id) {
+                made_by_node = Some(mount.at.clone());
+            }
+        }
+        if !of_node.is_empty() {
+            self.marks.add(&group()?, of_node);
+        }
+        Ok(made_by_node)
+    }
+
+    /// Takes the events of names. Each comes with its source, for `paths`.
+    pub(super) fn take(&self) -> io::Result<Vec<(Option<usize>, Event)>> {
+        let whole = self.file_systems.events.take()?;
+        let mut all: Vec<_> = whole.into_iter().map(|event| (None, event)).collect();
+        for (number, directories) in self.directories.iter().enumerate() {
+            all.extend(directories.events.take()?.into_iter().map(|event| (Some(number), event)));
+        }
+        Ok(all)
+    }
+
+    /// The paths of an event that `is_of_node`. Other events may show new directories to watch.
+    pub(super) fn paths(
+        &mut self,
+        (source, event): &(Option<usize>, Event),
+        is_of_node: bool,
+    ) -> io::Result<Vec<PathBuf>> {
+        let mut paths = match source {
+            Some(number) => self.directories[*number].paths(event)?,
+            None if is_of_node => Vec::from_iter(self.file_systems.path(event)?),
+            None => Vec::new(),
+        };
+        paths.retain(|_| is_of_node);
+        Ok(paths)
+    }
+
+    pub(super) fn error(&self) -> Option<String> {
+        self.error.clone().or_else(|| self.marks.error())
+    }
+
+    fn watch_names(&mut self, mount: &Mount) -> bool {
+        let is_of_container = mount.kind == "overlay"
+            && mount.at.iter().any(|name| OF_CONTAINERS.iter().any(|it| name == *it));
+        if is_of_container || is_any(mount, SERVED) || !mount.at.is_dir() {
+            return false;
+        }
+        let is_watched = self.file_systems.watch(mount).is_ok();
+        if is_watched || self.is_shipped {
+            return is_watched;
+        }
+        match Directories::below(&mount.at, &self.not_data) {
+            Ok(directories) => self.directories.push(directories),
+            Err(e) => {
+                let (at, kind) = (quoted(&mount.at), &mount.kind);
+                self.error.get_or_insert(format!("the {kind} at {at} cannot be watched: {e}"));
+            }
+        }
+        self.error.is_none()
+    }
+
+    fn needs_mark(&mut self, mount: &Mount, own: &[Mount]) -> bool {
+        if let Some(has_names) = self.has_names.get(&(mount.device, mount.at.clone())) {
+            return !has_names;
+        }
+        if is_any(mount, SERVED) || own.iter().any(|it| it.device == mount.device) {
+            return !self.has_names.iter().any(|(key, has)| key.0 == mount.device && *has);
+        }
+        if !is_any(mount, VOLATILE) {
+            self.error.get_or_insert(format!("only the node has mounted {}", quoted(&mount.at)));
+        }
+        false
+    }
+
+    /// The mounts on top that can have data.
+    fn with_files(&self, all: Vec<Mount>) -> Vec<Mount> {
+        let top: BTreeMap<_, _> = all.into_iter().map(|it| (it.at.clone(), it)).collect();
+        let has_files = |mount: &Mount| {
+            // An event would open a device.
+            mount.is_writable
+                && mount.at != Path::new("/dev")
+                && !is_any(mount, OF_KERNEL)
+                && !self.disk.contains(&mount.device)
+                && !self.not_data.has_all_below(&mount.at)
+        };
+        top.into_values().filter(has_files).collect()
+    }
+}
+
+fn is_any(mount: &Mount, kinds: &str) -> bool {
+    kinds.split_whitespace().any(|kind| mount.kind.split('.').next() == Some(kind))
+}
