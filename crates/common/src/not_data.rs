@@ -1,25 +1,39 @@
 //! The files outside a node's data directory that have none of its data.
 
+use std::fs::File;
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 use wildmatch::WildMatch;
 
 /// What programs and their runtimes leave for the next start, or unpack at each one.
-const ALWAYS: [&str; 7] =
-    ["*.pid", "*/pid", "*.lock", "*.lck", "*.so", "*/hsperfdata_*", "*/__pycache__/*"];
+const ALWAYS: &str = "*.pid pid *.lock *.lck lock LOCK *.so hsperfdata_* __pycache__/*";
+
+/// A file is text if so many bytes at each of its ends have no zero.
+const SAMPLE: u64 = 8192;
 
 /// The patterns of an adapter's `node.not_data`, and raftq's own.
 #[derive(Clone, Debug)]
 pub struct NotData(Vec<WildMatch>);
 
 impl NotData {
-    /// A relative pattern matches the end of a path.
-    pub fn new<'p>(patterns: impl IntoIterator<Item = &'p str>) -> Self {
+    /// The data directory is listed, too.
+    #[must_use]
+    pub fn new(patterns: &[String], data: &Path) -> Self {
+        let data = format!("{}/*", data.canonicalize().as_deref().unwrap_or(data).display());
+        let patterns = patterns.iter().map(String::as_str);
+        Self(Vec::new()).with(ALWAYS.split(' ').chain(patterns).chain([data.as_str()]))
+    }
+
+    /// Adds patterns. A relative one matches the end of a path.
+    #[must_use]
+    pub fn with<'p>(mut self, patterns: impl IntoIterator<Item = &'p str>) -> Self {
         let compile = |pattern: &str| {
             let before = if pattern.starts_with(['/', '*']) { "" } else { "*/" };
             let after = if pattern.ends_with('/') { "*" } else { "" };
             WildMatch::new(&format!("{before}{}{after}", pattern.trim_start_matches("./")))
         };
-        Self(ALWAYS.into_iter().chain(patterns).map(compile).collect())
+        self.0.extend(patterns.into_iter().map(compile));
+        self
     }
 
     /// Whether this path is listed, or is a directory whose contents are.
@@ -41,19 +55,31 @@ impl NotData {
     }
 }
 
+/// Whether a file is text, as logs are.
+#[must_use]
+pub fn is_text(file: &File) -> bool {
+    let size = file.metadata().map_or(0, |about| about.len());
+    let length = size.min(SAMPLE);
+    let mut bytes = vec![0; length.try_into().unwrap_or_default()];
+    let mut is_text_at = |at| file.read_exact_at(&mut bytes, at).is_ok() && !bytes.contains(&0);
+    is_text_at(0) && is_text_at(size - length)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn a_directory_is_listed_with_its_contents_but_not_for_some_of_them() {
-        let listed = NotData::new(["./app.conf", "cache/*", "old/", "/srv/*.tmp"]);
+        let own = || NotData::new(&[], "/data/n1".as_ref());
+        assert!(own().has("/data/n1/wal".as_ref()) && !own().has("/data/n10/wal".as_ref()));
+        let listed = own().with(["./app.conf", "cache/*", "old/", "/srv/*.tmp"]);
         for path in ["/a/app.conf", "/a/cache", "/a/cache/b/c", "/old/a", "/srv/a.tmp", "/n1.pid"] {
             assert!(listed.has(path.as_ref()), "{path}");
         }
         for path in ["/a/my-app.conf", "/a/caches", "/a", "/srv", "/a/srv/a.tmp", "/"] {
             assert!(!listed.has(path.as_ref()), "{path}");
         }
-        assert!(["*", "/*", "/"].iter().all(|it| NotData::new([*it]).has_all_below("/".as_ref())));
+        assert!(["*", "/*", "/"].iter().all(|it| own().with([*it]).has_all_below("/".as_ref())));
     }
 }

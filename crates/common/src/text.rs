@@ -7,6 +7,8 @@
 use crate::{Error, Result};
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
 use std::borrow::Cow;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
 
 /// First bytes of file formats that users mistake for plain text, with the error for each.
 const NO_TEXT: [(&[u8], &str); 3] = [
@@ -144,6 +146,26 @@ pub fn is_hidden(c: char) -> bool {
     c.is_control()
         || matches!(u32::from(c),
             0x061c | 0x200b..=0x200f | 0x2028..=0x202e | 0x2060..=0x2069 | 0xfeff)
+}
+
+/// Names a few of these paths, if there are any. A directory stands for its contents.
+#[must_use]
+pub fn quoted_paths(paths: &BTreeSet<PathBuf>) -> Option<String> {
+    const NAMED_MAX: usize = 5;
+    let is_top = |path: &&PathBuf| path.parent().is_none_or(|above| !paths.contains(above));
+    let tops: Vec<&PathBuf> = paths.iter().filter(is_top).collect();
+    let named: Vec<String> = tops.iter().take(NAMED_MAX).map(|path| quoted_path(path)).collect();
+    match tops.len() {
+        0 => None,
+        count if count <= NAMED_MAX => Some(named.join(", ")),
+        count => Some(format!("{} and {} more", named.join(", "), count - NAMED_MAX)),
+    }
+}
+
+/// A path in a sentence.
+#[must_use]
+pub fn quoted_path(path: &Path) -> String {
+    format!("`{}`", shown(&path.to_string_lossy()))
 }
 
 #[cfg(test)]

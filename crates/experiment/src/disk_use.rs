@@ -1,10 +1,14 @@
 //! Whether the nodes' data was where faults and restarts treat it as a real host would.
 
 use raftq_common::Error;
+use raftq_core::rules::host_faults::Observed;
 use raftq_harness::cluster::{Cluster, DiskUse};
 use raftq_harness::system::{Operation, Promise};
+use raftq_results::gap::Missing;
 
-const IF_NO_DATA: &str = "if a file has no data, add its name to `node.not_data` in the adapter";
+const STORE: &str = "let the nodes store their data in `{{ node.data }}`";
+const IF_NO_DATA: &str =
+    "list files without data in the adapter's `node.not_data`, with `*` for what varies";
 
 /// Lets only the changes count that the clients' writes may have caused.
 pub(super) fn begin(cluster: &Cluster) -> Result<(), Error> {
@@ -17,7 +21,7 @@ pub(super) fn begin(cluster: &Cluster) -> Result<(), Error> {
 /// did then is not the system's fault.
 pub(super) fn end(cluster: &Cluster) -> Result<Option<String>, Error> {
     let uses = uses(cluster)?;
-    let hint = "let the nodes store their data in `{{ node.data }}`, or use `crash`";
+    let hint = format!("{STORE}, or use `crash`");
     for (name, used) in &uses {
         if let DiskUse::Bypassed(what) = used {
             return Ok(Some(format!("the power failure of {name} {what}; {hint}; {IF_NO_DATA}")));
@@ -34,18 +38,24 @@ pub(super) fn end(cluster: &Cluster) -> Result<Option<String>, Error> {
     }))
 }
 
-/// Why a restart by raftq may have destroyed data, if so.
-pub(super) fn lost_file(cluster: &Cluster) -> Result<Option<String>, Error> {
-    for i in 0..cluster.size() {
-        if let Some(file) = cluster.lost_file(i)? {
-            return Ok(Some(format!(
-                "{} lost `{file}` at a restart, like all files in its `private_tmp` or `image`; \
-                 let the nodes store their data in `{{{{ node.data }}}}`; {IF_NO_DATA}",
-                cluster.name(i)
-            )));
+/// Why files outside the data directories have kept a wipe from its effect, or may explain a
+/// violation. One node stands for all.
+pub(super) fn other_files(cluster: &Cluster) -> Result<Vec<(Missing, String)>, Error> {
+    let all = (0..cluster.size()).map(|i| Ok((cluster.name(i), cluster.other_files(i)?)));
+    let mut gaps = Vec::new();
+    for (name, observed) in all.collect::<Result<Vec<_>, Error>>()? {
+        let said = |what| format!("{name} {what}; {STORE}; {IF_NO_DATA}");
+        match observed {
+            Observed::Missed(what) => {
+                return Ok([Missing::Fault, Missing::Data]
+                    .map(|it| (it, said(what.clone())))
+                    .into());
+            }
+            Observed::Done(Some(what)) if gaps.is_empty() => gaps.push((Missing::Data, said(what))),
+            _ => {}
         }
     }
-    Ok(None)
+    Ok(gaps)
 }
 
 /// The nodes that have had a power failure, each with what it had stored.

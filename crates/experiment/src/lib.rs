@@ -358,7 +358,7 @@ impl RunState<'_> {
         findings.lost = lost();
         if findings.lost.is_none() {
             findings.unused_disks = disk_use::end(&cluster)?;
-            findings.lost_file = disk_use::lost_file(&cluster)?;
+            findings.other_files = disk_use::other_files(&cluster)?;
         }
         findings.notes = notes::of(&cluster, !run.scenario.loads.is_empty(), leader.is_ambiguous);
         (findings.missed_leader, findings.several_leaders) = (leader.missed, leader.several);

@@ -119,10 +119,12 @@ impl RunState<'_> {
         let adapter = run.adapter.clone().with_extra(&scenario.args).with_logs(&run.directory);
         let table = scenario.rehearse(adapter.protocol())?.table;
         let loads_apart = table.clients().is_some();
+        let has_wipes = table.faults.iter().any(|fault| fault.action.wipes());
         let faults: Vec<_> = table.faults.into_iter().filter_map(|fault| fault.host).collect();
         let adapter = adapter
             .with_key_log(secrets.map(|it| it.own_key_log()).transpose()?)
             .with_disk(scenario.disk, &faults)
+            .with_wipes(has_wipes)
             .with_sync_after_start(scenario.sync_after_start)
             .with_upgrade(scenario.upgrade_to.as_deref())?;
         let options = cluster::Options {

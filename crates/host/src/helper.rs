@@ -4,6 +4,7 @@ use crate::clock::Clocks;
 use crate::command::Commands;
 use crate::disk::Disk;
 use crate::exposure::Exposure;
+use crate::outside::{DataOutside, Doubts};
 use crate::pressure::Pressure;
 use raftq_common::error::{Context, Error, Result};
 use raftq_common::host_fault::{Damage, IoFault, Script, Skew};
@@ -26,6 +27,8 @@ pub(crate) struct Helper {
     pressure: Pressure,
     clocks: Clocks,
     disk: Option<Disk>,
+    has_lost_power: bool,
+    outside: Option<DataOutside>,
 }
 
 impl Helper {
@@ -39,6 +42,8 @@ impl Helper {
             pressure: Pressure::default(),
             clocks: Clocks::default(),
             disk: None,
+            has_lost_power: false,
+            outside: None,
         }
     }
 
@@ -63,11 +68,22 @@ impl Helper {
             Request::CheckFrozen => return self.pause(self.pressure.is_paused),
             Request::Thaw => return self.pause(false),
             Request::Sync => self.disk()?.sync().context(|| "syncing its disk".into())?,
-            Request::WatchOutside { not_data, is_shipped } => {
-                self.disk()?.watch_outside(&not_data, is_shipped);
+            Request::WatchOutside(watch) => {
+                self.outside = DataOutside::new(&watch, self.disk.is_some());
             }
-            Request::BeginLoad => self.disk()?.begin_load(),
-            Request::ReportDiskUse => return Ok(self.disk()?.report_use()),
+            Request::BeginLoad => self.outside.iter().for_each(DataOutside::begin_load),
+            Request::Wipe => self.outside.iter().for_each(DataOutside::wipe),
+            Request::ReportWipes => {
+                let Doubts { found, unseen } = self.doubts();
+                return Ok(found.map_or(Observed::Done(unseen), Observed::Missed));
+            }
+            Request::ReportDiskUse => {
+                let used = self.disk()?.report_use();
+                let doubts = std::mem::take(&mut self.has_lost_power).then(|| self.doubts());
+                return Ok(doubts
+                    .and_then(|it| it.found.or(it.unseen))
+                    .map_or(used, Observed::Missed));
+            }
         }
         Ok(Observed::DONE)
     }
@@ -79,8 +95,12 @@ impl Helper {
         self.family.add(&self.processes);
         self.commands.follow(&self.processes);
         if is_start {
-            if let Some(disk) = &mut self.disk {
-                disk.start(&self.processes).context(|| "its disk".into())?;
+            if let Some(outside) = &mut self.outside {
+                let disk = self.disk.as_ref().map(Disk::devices).transpose();
+                outside.start(
+                    &self.processes,
+                    disk.context(|| "its disk".into())?.unwrap_or_default(),
+                );
             }
             self.exposures.values().for_each(|exposure| exposure.restarted(&self.processes));
             self.pressure.restarted(&mut self.family)?;
@@ -131,6 +151,10 @@ impl Helper {
         })
     }
 
+    fn doubts(&self) -> Doubts {
+        self.outside.as_ref().map(DataOutside::doubts).unwrap_or_default()
+    }
+
     fn disk(&mut self) -> Result<&mut Disk> {
         let missing = "it has no disk of its own; write `disk: own` in the scenario's `cluster`";
         self.disk.as_mut().ok_or_else(|| Error::new(missing))
@@ -139,7 +163,10 @@ impl Helper {
 
 impl NodeHost for Helper {
     fn lose_power(&mut self, torn: Option<u64>, journal_commit: bool) -> Result<Remark> {
-        self.disk()?.lose_power(torn, journal_commit)
+        self.has_lost_power = true;
+        let remark = self.disk()?.lose_power(torn, journal_commit)?;
+        self.outside.iter().for_each(DataOutside::lose_power);
+        Ok(remark)
     }
 
     fn why_no_layer(&mut self) -> Result<Option<&'static str>> {

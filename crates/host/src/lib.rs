@@ -12,6 +12,7 @@
 //! node.rs       starts a node with a private /tmp, commands before it, and sidecars
 //! image.rs      makes the files of an image its root directory
 //! disk/         a file system on a loop device, and a FUSE layer above it
+//! outside/      data that the node keeps outside its data directory
 //! clock/        wrong clocks
 //! pressure.rs   limits of CPU time, memory and files (cgroup/, open_files.rs)
 //! freezer.rs    pauses by the cgroup freezer
@@ -32,6 +33,7 @@ mod helper;
 mod image;
 mod node;
 mod open_files;
+mod outside;
 mod pressure;
 mod repeated;
 mod undo;

@@ -49,7 +49,7 @@ pub enum Missing {
     Members,
     /// The stop condition has ended the faults in a running cluster.
     Commits,
-    /// A fault has destroyed the data of a node.
+    /// A fault has destroyed the data of a node, or that is not in its data directory.
     Data,
     /// It is unknown whether a fault caused the exit of a node.
     ExitCause,

@@ -121,7 +121,9 @@ impl Checked {
             CheckVerdict::Violated => self.ledger = self.ledger.doubted(),
             _ => self.ledger.record(Outcome::Missing),
         }
-        self.detail = format!("{}, but {why}", self.detail);
+        // Evidence of several lines may end in a drawing.
+        let joint = if self.detail.contains('\n') { "\nBut" } else { ", but" };
+        self.detail = format!("{}{joint} {why}", self.detail);
         self.doubt = Some(why.into());
     }
 }

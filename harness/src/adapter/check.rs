@@ -356,6 +356,10 @@ impl<'t> Checker<'t> {
             let what = "a node from an image has one command; let that start the others";
             self.wrong(tree.locate(&["node", "sidecars"]), "node.sidecars", what);
         }
+        for pattern in node.not_data.iter().filter(|pattern| pattern.contains("{{")) {
+            let what = format!("`{pattern}` is no template; write `*` for a part that varies");
+            self.wrong(tree.locate(&["node", "not_data"]), "node.not_data", &what);
+        }
         let largest = node.sizes.iter().max().map_or(1, |size| usize::from(*size));
         for (name, port) in &node.ports {
             if let Some(i) = (0..largest.max(1)).find(|i| port.of(*i, 0).is_none()) {

@@ -32,9 +32,23 @@ impl Adapter {
         &self.inner.file.node.not_data
     }
 
-    /// Whether nodes are started just as an adapter of this release says.
+    /// Sets whether the scenario may wipe a node, also by adding it again.
+    #[must_use]
+    pub fn with_wipes(self, has_wipes: bool) -> Self {
+        Self { has_wipes, ..self }
+    }
+
+    pub(crate) const fn has_wipes(&self) -> bool {
+        self.has_wipes
+    }
+
+    pub(crate) const fn has_extra_args(&self) -> bool {
+        !self.extra.is_empty()
+    }
+
+    /// Whether its file is one of this release.
     pub(crate) fn is_shipped(&self) -> bool {
-        self.extra.is_empty() && find::is_shipped(&self.inner.source.text)
+        find::is_shipped(&self.inner.source.text)
     }
 
     /// The directories that are new at each start of a node, though they usually last. Each has its

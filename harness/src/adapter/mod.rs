@@ -154,6 +154,8 @@ pub struct Adapter {
     inner: Arc<Inner>,
     extra: Vec<String>,
     disk: Option<DiskPlan>,
+    /// Whether the scenario may wipe a node.
+    has_wipes: bool,
     logs: Option<PathBuf>,
     key_log: Option<String>,
     /// Where its programs run; by default in raftq's own working directory.
@@ -176,6 +178,8 @@ pub struct Portable {
     variants: Vec<String>,
     extra: Vec<String>,
     disk: Option<DiskPlan>,
+    #[serde(default)]
+    has_wipes: bool,
     upgrade: Option<String>,
 }
 
@@ -185,7 +189,11 @@ impl Portable {
         let variants: Vec<&str> = self.variants.iter().map(String::as_str).collect();
         let adapter = Adapter::read(&self.text, &self.origin, &self.name, &variants)?;
         let adapter = adapter.with_upgrade(self.upgrade.as_deref())?;
-        Ok(Adapter { disk: self.disk, ..adapter.with_extra(&self.extra) })
+        Ok(Adapter {
+            disk: self.disk,
+            has_wipes: self.has_wipes,
+            ..adapter.with_extra(&self.extra)
+        })
     }
 }
 
@@ -249,6 +257,7 @@ impl Adapter {
                 variants: variants.iter().map(ToString::to_string).collect(),
                 extra: Vec::new(),
                 disk: None,
+                has_wipes: false,
                 upgrade: None,
             },
             protos: checked.file.proto.compile(&directory).map_err(Error::new)?,
@@ -276,6 +285,7 @@ impl Adapter {
             inner,
             extra: Vec::new(),
             disk: None,
+            has_wipes: false,
             logs: None,
             key_log: None,
             workdir: None,
@@ -317,6 +327,7 @@ impl Adapter {
             upgrade,
             extra: self.extra.clone(),
             disk: self.disk,
+            has_wipes: self.has_wipes,
             ..self.inner.source.clone()
         }
     }

@@ -1,7 +1,7 @@
 //! The machine that a node runs on: its processes and its data.
 
-use super::fresh_files::FreshFiles;
 use super::log_files;
+use super::other_files::OtherFiles;
 use crate::Result;
 use crate::adapter::{Adapter, Joining, NodePlace, Program, raftq};
 use crate::error::Context;
@@ -11,8 +11,9 @@ use crate::process::Launch;
 use crate::process_tree::ProcessTree;
 use nix::sys::signal::Signal;
 use raftq_common::clock::{now_ns, since_1970};
+use raftq_common::not_data::NotData;
 use raftq_common::process::Stat;
-use raftq_core::rules::host_faults::{Activation, Observed, Request};
+use raftq_core::rules::host_faults::{Activation, Observed, Request, Watch};
 use serde::{Deserialize, Serialize};
 use std::fmt::Debug;
 use std::fs;
@@ -21,7 +22,7 @@ use std::os::fd::OwnedFd;
 use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;
 use std::process::ExitStatus;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// How long a node may take to end after SIGTERM.
 const STOP_MAX: Duration = Duration::from_secs(10);
@@ -49,12 +50,13 @@ pub enum NodeAction {
     End(String),
     /// Syncs its disk, if it has one of its own.
     Sync,
-    /// Notes its files, and sends [`Request::BeginLoad`] if it has a disk of its own.
+    /// What it has written outside its data directory so far belongs to its start.
     BeginLoad,
     /// Sends [`Request::ReportDiskUse`], if it has a disk of its own.
     ReportDiskUse,
-    /// The remark names a file that a restart has lost since `BeginLoad`, and that may have data.
-    ReportLostFile,
+    /// A miss if it had data outside its data directory at a wipe. The remark says why files there
+    /// may explain a violation. Either text continues the node's name.
+    ReportOtherFiles,
 }
 
 /// Runs the processes of one node.
@@ -93,8 +95,20 @@ pub struct LocalNode {
     /// Started for its disk, or for the first fault of its host.
     helper: Option<Helper>,
     is_formatted: bool,
-    fresh_files: Option<FreshFiles>,
+    /// Whether its helper looks for data outside its data directory.
+    is_watched: bool,
+    /// Earlier files are not of this run.
+    created: SystemTime,
+    other_files: Option<OtherFiles>,
+    /// What has happened to it since the load began.
+    since_load: SinceLoad,
     pub(super) holds: Holds,
+}
+
+#[derive(Debug, Default)]
+struct SinceLoad {
+    is_restarted: bool,
+    is_wiped: bool,
 }
 
 impl LocalNode {
@@ -110,7 +124,12 @@ impl LocalNode {
             exit: None,
             helper: None,
             is_formatted: false,
-            fresh_files: None,
+            is_watched: false,
+            // The times of files lag behind the clock.
+            created: UNIX_EPOCH + Duration::from(since_1970() + now_ns())
+                - Duration::from_millis(50),
+            other_files: None,
+            since_load: SinceLoad::default(),
             holds: Holds::default(),
         }
     }
@@ -153,9 +172,6 @@ impl LocalNode {
         };
         if !self.is_formatted {
             self.ask(&Request::Format(data, plan))?;
-            let (not_data, is_shipped) =
-                (self.adapter.not_data().to_vec(), self.adapter.is_shipped());
-            self.ask(&Request::WatchOutside { not_data, is_shipped })?;
             self.is_formatted = true;
         }
         self.ask(&Request::Write(files)).map(drop)
@@ -164,10 +180,10 @@ impl LocalNode {
     fn start(&mut self, joining: &Joining) -> Result<()> {
         let NodePlace { name, netns, .. } = self.places[self.node].clone();
         let launch = self.adapter.launch(&self.places, self.node, joining)?;
-        self.write(launch.files).context(|| name.clone())?;
+        self.write(launch.files).and_then(|()| self.watch()).context(|| name.clone())?;
         let (mut program, mut args) = (launch.program, launch.args);
         // The helper has to see the launcher's mounts before the node writes to them.
-        let launcher_stops = self.is_formatted && !launch.launcher.is_empty();
+        let launcher_stops = self.is_watched && !launch.launcher.is_empty();
         if !launch.launcher.is_empty() {
             let own = ["host", "node"].into_iter().chain(launcher_stops.then_some("--stop"));
             let own = own.chain(launch.launcher.iter().map(String::as_str));
@@ -185,7 +201,7 @@ impl LocalNode {
             ended_by: Signal::SIGKILL,
         };
         self.exit = None;
-        self.fresh_files.iter_mut().for_each(|files| files.are_lost = true);
+        self.since_load.is_restarted |= self.other_files.is_some();
         let Some(helper) = &mut self.helper else {
             return ProcessTree::spawn(launch).map(|family| self.family = Some(family));
         };
@@ -195,14 +211,52 @@ impl LocalNode {
         self.family.insert(family).resume().map(drop)
     }
 
-    fn begin_load(&mut self) -> Result<()> {
-        if let Some(&pid) = self.pids().first()
-            && !self.fresh_files.as_ref().is_some_and(|files| files.are_lost)
-        {
-            let now = UNIX_EPOCH + Duration::from(since_1970() + now_ns());
-            self.fresh_files = Some(FreshFiles::of(pid, self.adapter.fresh_directories(), now));
+    /// Lets the helper look for data that a power failure or a wipe would miss. The shipped systems
+    /// keep their files open, which is enough to see what a wipe leaves.
+    fn watch(&mut self) -> Result<()> {
+        let (plan, is_shipped) = (self.adapter.disk(), self.adapter.is_shipped());
+        if !self.is_watched && (plan.is_some() || self.adapter.has_wipes() && !is_shipped) {
+            self.ask(&Request::WatchOutside(Watch {
+                data: self.places[self.node].data.clone(),
+                not_data: self.adapter.not_data().to_vec(),
+                is_shipped: is_shipped && !self.adapter.has_extra_args(),
+                is_start_synced: plan.is_some_and(|plan| plan.sync_after_start),
+            }))?;
+            self.is_watched = true;
         }
-        if self.is_formatted { self.ask(&Request::BeginLoad).map(drop) } else { Ok(()) }
+        Ok(())
+    }
+
+    fn begin_load(&mut self) -> Result<()> {
+        if self.other_files.is_none() && self.family.is_some() {
+            let not_data = NotData::new(self.adapter.not_data(), &self.places[self.node].data);
+            let fresh = self.adapter.fresh_directories();
+            self.other_files = Some(OtherFiles::of(&self.pids(), fresh, &not_data, self.created));
+        }
+        if self.is_watched { self.ask(&Request::BeginLoad).map(drop) } else { Ok(()) }
+    }
+
+    fn report_other_files(&mut self) -> Result<Observed> {
+        let SinceLoad { is_restarted, is_wiped } = self.since_load;
+        let seen = if is_wiped && self.is_watched {
+            self.ask(&Request::ReportWipes)?
+        } else {
+            Observed::DONE
+        };
+        let Some(files) = &self.other_files else { return Ok(Observed::DONE) };
+        let of_wipe = |what| format!("was wiped, but that {what}");
+        let kept = files.kept().filter(|_| is_wiped).map(|it| format!("did not reach {it}"));
+        let unseen = match (seen, kept) {
+            (Observed::Missed(what), _) | (_, Some(what)) => {
+                return Ok(Observed::Missed(of_wipe(what)));
+            }
+            (seen, None) => seen.remark().map(of_wipe),
+        };
+        let older = files.older().map(|it| format!("has started with {it} from before this run"));
+        let lost = is_restarted.then(|| files.fresh()).flatten().map(|it| {
+            format!("lost {it} at a restart, like all files in its `private_tmp` or `image`")
+        });
+        Ok(Observed::Done(older.or(lost).or(unseen)))
     }
 
     fn kill(&mut self) -> Result<()> {
@@ -243,8 +297,10 @@ impl LocalNode {
 
     fn wipe(&mut self) -> Result<()> {
         self.keep_log_files();
-        // These are meant to be lost, too, unless a restart has lost them before.
-        self.fresh_files.take_if(|files| !files.are_lost);
+        self.since_load.is_wiped = true;
+        if self.is_watched {
+            self.ask(&Request::Wipe)?;
+        }
         let NodePlace { name, data, .. } = &self.places[self.node];
         // A disk of its own is formatted at the next start.
         if self.adapter.disk().is_some() {
@@ -300,11 +356,7 @@ impl Machine for LocalNode {
             NodeAction::End(rule) => return self.ask(&Request::End(rule.clone())),
             NodeAction::Sync if self.is_formatted => return self.ask(&Request::Sync),
             NodeAction::BeginLoad => self.begin_load()?,
-            NodeAction::ReportLostFile => {
-                let (files, present) = (self.fresh_files.as_ref(), self.pids().first().copied());
-                let lost = files.and_then(|it| it.lost(self.adapter.not_data(), present));
-                return Ok(Observed::Done(lost));
-            }
+            NodeAction::ReportOtherFiles => return self.report_other_files(),
             NodeAction::ReportDiskUse if self.helper.is_some() && self.adapter.disk().is_some() => {
                 return self.ask(&Request::ReportDiskUse);
             }

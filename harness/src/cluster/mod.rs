@@ -14,7 +14,7 @@
 //! start_errors    explains why a cluster has not come up
 //! listening       the ports at which a node listens
 //! panics          the panic in its log that ended it; log_files: its logs among its data
-//! stored          where the nodes keep their data; fresh_files: what a restart loses
+//! stored          where the nodes keep their data; other_files: outside their data directories
 //! members         adds, removes and replaces members; leadership and snapshots
 //! ```
 
@@ -22,12 +22,12 @@ mod adapter_check;
 mod exit_monitor;
 mod exits;
 mod expected_exits;
-mod fresh_files;
 mod listening;
 mod log_files;
 mod machine;
 mod members;
 mod node;
+mod other_files;
 mod panics;
 mod place;
 mod roles;

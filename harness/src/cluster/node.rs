@@ -52,6 +52,7 @@ pub(super) struct Node {
     machine: Box<dyn Machine>,
     state: NodeState,
     starts: u32,
+    is_adopted: bool,
     /// The time of its last start.
     started: Duration,
     /// Whether its data was removed since its last start.
@@ -94,6 +95,7 @@ impl Node {
             machine,
             state: NodeState::Down,
             starts: 0,
+            is_adopted: false,
             started: Duration::ZERO,
             wiped: false,
             excuses: Excuses::default(),
@@ -114,7 +116,7 @@ impl Node {
 
     /// Takes over a node that runs already.
     pub(super) fn adopt(&mut self) -> Result<()> {
-        (self.starts, self.state) = (1, NodeState::Running);
+        (self.starts, self.state, self.is_adopted) = (1, NodeState::Running, true);
         self.note("it runs already; its output goes where it went before")
     }
 
@@ -230,18 +232,12 @@ impl Node {
 
     /// What it has written outside its disk so far is no data of the load.
     pub(super) fn begin_load(&mut self) -> Result<()> {
-        if self.adapter.disk().is_some() || !self.adapter.fresh_directories().is_empty() {
-            self.machine.act(&NodeAction::BeginLoad)?;
-        }
-        Ok(())
+        self.ask_about_files(&NodeAction::BeginLoad).map(drop)
     }
 
-    /// A file that a restart has lost, and that may have had data.
-    pub(super) fn lost_file(&mut self) -> Result<Option<String>> {
-        if self.adapter.fresh_directories().is_empty() {
-            return Ok(None);
-        }
-        Ok(self.machine.act(&NodeAction::ReportLostFile)?.remark())
+    /// Only a node that raftq starts has a data directory.
+    pub(super) fn ask_about_files(&mut self, action: &NodeAction) -> Result<Observed> {
+        if self.is_adopted { Ok(Observed::DONE) } else { self.machine.act(action) }
     }
 
     /// How it has used its disk from the last call until a power failure, if one came.

@@ -1,7 +1,8 @@
 //! Where the nodes of a cluster have kept their data.
 
-use super::{Cluster, DiskUse};
+use super::{Cluster, DiskUse, NodeAction};
 use crate::Result;
+use raftq_core::rules::host_faults::Observed;
 
 impl Cluster {
     /// What the nodes have written outside their disks so far is no data of the load.
@@ -15,9 +16,8 @@ impl Cluster {
         self.node(i).disk_use()
     }
 
-    /// A file in the `private_tmp` or `image` of node `i` that a restart has lost, and that may
-    /// have had data.
-    pub fn lost_file(&self, i: usize) -> Result<Option<String>> {
-        self.node(i).lost_file()
+    /// See [`NodeAction::ReportOtherFiles`].
+    pub fn other_files(&self, i: usize) -> Result<Observed> {
+        self.node(i).ask_about_files(&NodeAction::ReportOtherFiles)
     }
 }

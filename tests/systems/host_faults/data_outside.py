@@ -43,7 +43,7 @@ def obey(order, path, line):
             kept.append(mapped)
     elif order == "scatter":
         for number in range(33_000):
-            path.with_name(f"{number}").touch()
+            path.with_name(f"{number}.log").touch()
     else:
         make_name(order, path.with_name(f"term-{time.monotonic_ns()}"))
 

@@ -1,4 +1,4 @@
-//! Power failures that do not reach a node's data.
+//! Power failures and wipes that do not reach a node's data.
 
 use super::{must_end, scenario};
 use fastrand::Rng;
@@ -45,15 +45,40 @@ fn a_loss_of_data_that_was_never_on_the_disk_is_explained() {
 }
 
 #[test]
-fn a_file_that_each_start_writes_again_excuses_no_violation() {
+fn a_file_in_a_private_tmp_may_explain_a_violation_unless_the_adapter_says_no() {
     let directory = Scratch::new("rqunit").expect("a directory");
-    for (text, code) in [("same", 1), ("$$", 2)] {
-        let script = format!("echo {text} >/tmp/settings; rm -rf {{{{ node.data }}}}/etcd");
-        let keys = format!("private_tmp: true\n  before: [{{ command: [sh, -c, '{script}'] }}]");
-        let adapter = ETCD.replace("join_args:", &format!("{keys}\n  join_args:"));
+    let script = "[ -L /tmp/marker ] || rm -rf {{ node.data }}/etcd; ln -sf x /tmp/marker";
+    for (not_data, code) in [("other", 2), ("marker", 1)] {
+        let before = format!("before: [{{ command: [sh, -c, '{script}'] }}]");
+        let keys = format!("private_tmp: true\n  {before}\n  not_data: [{not_data}]\n  join_args:");
+        let adapter = ETCD.replace("join_args:", &keys);
         let ran = run_one(&directory, &adapter, "{ node: n1, do: crash, for: 100ms }");
         assert_eq!(ran.code, Some(code), "{}", ran.said());
-        assert_eq!(ran.said().contains("n1 lost `/tmp/settings` at a restart"), code == 2);
+        assert_eq!(ran.said().contains("n1 lost `/tmp/marker` at a restart"), code == 2);
+    }
+}
+
+#[test]
+fn a_wipe_that_leaves_data_is_undecided() {
+    let directory = Scratch::new("rqunit").expect("a directory");
+    let outside = directory.path().display();
+    let wal =
+        format!("{{{{ node.data }}}}/etcd\n    - --wal-dir={outside}/wal-{{{{ node.name }}}}");
+    let script = format!("cd {outside}; [ -s id-$0 ] || echo $$ >id-$0; cat id-$0");
+    let id = format!(
+        "before: [{{ command: [sh, -c, '{script}', '{{{{ node.name }}}}'] }}]\n  join_args:"
+    );
+    for (adapter, code, words) in [
+        (ETCD.replace("{{ node.data }}/etcd", &wal), 2, "/wal-n3/"),
+        (ETCD.replace("join_args:", &id), 2, "/id-n3`"),
+        (ETCD.replace("join_args:", "not_data: [other]\n  join_args:"), 0, "holds"),
+    ] {
+        let path = directory.path().join("adapter.yaml");
+        fs::write(&path, adapter).expect("it is written");
+        let steps = "steps: [{ node: n3, do: replace }, { until: done }]\nchecks: [recovers]";
+        let ran = run_text(&scenario(&format!("adapter: {}", path.display()), steps), &[]);
+        must_end(&ran, code, words);
+        assert_eq!(ran.said().contains("n3 was wiped, but that did not reach"), code == 2);
     }
 }
 
@@ -67,15 +92,26 @@ fn the_data_of_an_earlier_run_is_refused() {
 }
 
 #[test]
-fn a_file_of_the_first_start_is_data_if_it_changes_later_unless_the_adapter_says_no() {
-    let directory = Scratch::new("rqunit").expect("a directory");
-    let file = directory.path().join("vote").display().to_string();
-    let before = format!("before: [{{ command: [sh, -c, 'cat {file}; echo vote >>{file}'] }}]");
-    for (not_data, code) in [("*/other", 2), ("vote", 0)] {
-        let keys = format!("{before}\n  not_data: ['{not_data}']\n  join_args:");
+fn what_the_first_start_makes_is_data_unless_each_start_writes_it_before_it_reads() {
+    for (script, not_data, code) in [
+        ("echo same >file; cat file", "other", 0),
+        ("echo same >new; mv new file; cat file", "other", 0),
+        ("mkdir -p logs; date >>logs/file", "other", 0),
+        ("cat file; echo vote >>file", "other", 2),
+        ("cat file; echo vote >>file", "file", 0),
+        ("cat file; echo same >file", "other", 2),
+        ("[ -e file ] || echo done >file", "other", 2),
+        ("touch file", "other", 2),
+        ("ln -sf log1 file", "other", 2),
+        ("mkdir -p file", "other", 2),
+    ] {
+        let directory = Scratch::new("rqunit").expect("a directory");
+        let outside = directory.path().display();
+        let before = format!("before: [{{ command: [sh, -c, 'cd {outside}; {script}'] }}]");
+        let keys = format!("{before}\n  not_data: [{not_data}]\n  join_args:");
         let ran = cut_power(&directory, &EMBEDDED.replace("join_args:", &keys));
-        assert_eq!(ran.code, Some(code), "{}", ran.said());
-        assert_eq!(ran.said().contains(&format!("did not reach `{file}`")), code == 2);
+        assert_eq!(ran.code, Some(code), "{script}: {}", ran.said());
+        assert_eq!(ran.said().contains(&format!("did not reach `{outside}/file`")), code == 2);
     }
 }
 
@@ -159,10 +195,9 @@ impl Case {
         case
     }
 
-    /// Whether the names differ from those of the first start at a power failure, and at the end.
+    /// Whether the names differ from those of the first start at a power failure.
     fn expected_for_names(&self) -> (bool, bool) {
         let (mut has_new, mut has_attribute, mut at_failure) = (false, false, false);
-        let mut differs = false;
         for (orders, fault) in &self.starts {
             let mut is_removed = false;
             for order in orders {
@@ -171,10 +206,10 @@ impl Case {
                     (is_removed, has_attribute) = (*order == "remove", *order == "set_attribute");
                 }
             }
-            differs = is_removed || has_attribute;
-            at_failure |= (has_new || differs) && *fault == Some("power_failure");
+            at_failure |=
+                (has_new || is_removed || has_attribute) && *fault == Some("power_failure");
         }
-        (at_failure, at_failure || differs)
+        (at_failure, at_failure)
     }
 
     /// Whether the run has to be undecided, and whether it may be.
@@ -182,9 +217,7 @@ impl Case {
         // Each is a pair, too: for certain, and possibly.
         let [mut survived, mut doubt] = [(false, false); 2];
         let mut has_survived = false;
-        // The first start writes the file, which counts if it changes at any time.
-        let mut orders = self.starts.iter().flat_map(|(orders, _)| orders);
-        let mut changed = (false, orders.any(|it| CHANGES.contains(it)));
+        let mut changed = (false, false);
         for (orders, fault) in &self.starts {
             for &order in orders {
                 let reads = ["read", "map_to_read"].contains(&order);
@@ -262,7 +295,7 @@ impl Case {
                 steps.push(json!({ "until": "done" }));
             }
         }
-        let cluster = format!("adapter: {}, nodes: 1", path.display());
+        let cluster = format!("adapter: {}, nodes: 1, sync_after_start: true", path.display());
         run_text(&scenario(&cluster, &format!("steps: {}\nchecks: [recovers]", json!(steps))), &[])
     }
 }
@@ -288,7 +321,7 @@ fn try_seeds(draw: fn(u64) -> (Case, (bool, bool)), words: &[&str]) {
 #[test]
 fn a_file_outside_is_data_if_the_node_uses_it_after_a_power_failure() {
     let draw = |seed| (Case::draw(seed), Case::draw(seed).expected());
-    try_seeds(draw, &["/state`, which the node had changed", "such as on NFS, FUSE"]);
+    try_seeds(draw, &["/state`, which the node had changed", "such as NFS or FUSE"]);
 }
 
 #[test]

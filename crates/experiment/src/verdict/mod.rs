@@ -128,8 +128,8 @@ pub struct Findings {
     pub missed_leader: Option<&'static str>,
     /// Why the power failures have tested nothing.
     pub unused_disks: Option<String>,
-    /// Why a restart may have destroyed data.
-    pub lost_file: Option<String>,
+    /// The gaps that files outside the data directories cause.
+    pub other_files: Vec<(Missing, String)>,
     /// Why the leader that the nodes report is in doubt.
     pub several_leaders: Option<&'static str>,
     /// What helps to understand the result.
@@ -361,8 +361,8 @@ impl Recording<'_> {
         gaps.extend(found.missed_leader.map(|why| self.gap(Missing::Fault, why, found.faults_ns)));
         let unused = found.unused_disks.iter();
         gaps.extend(unused.map(|why| self.gap(Missing::Fault, why, found.faults_ns)));
-        let lost = found.lost_file.iter();
-        gaps.extend(lost.map(|why| self.gap(Missing::Data, why, found.faults_ns)));
+        let other = found.other_files.iter();
+        gaps.extend(other.map(|(missing, why)| self.gap(*missing, why, found.faults_ns)));
         // Every node has run, so each has sent messages.
         let unread = network.wire.iter().filter(|wire| !wire.unread_nodes.is_empty());
         gaps.extend(unread.map(|wire| {

@@ -185,7 +185,7 @@ impl Allowed {
             NodeAction::Wipe
             | NodeAction::Sync
             | NodeAction::BeginLoad
-            | NodeAction::ReportLostFile
+            | NodeAction::ReportOtherFiles
             | NodeAction::ReportDiskUse => {
                 return self.program();
             }

@@ -14,7 +14,6 @@
 //!   writes.rs     writes;  torn.rs  the parts of them that survive it
 //!   unsynced.rs   pages, and those that a failed sync has not written
 //!   syncfs.rs     notices `syncfs`
-//! outside/      data that the node keeps on its other mounts
 //! ```
 //!
 //! `hang` blocks operations in the layer and does not freeze the file system, which would stay
@@ -32,7 +31,6 @@ mod last_operations;
 mod layer;
 mod mounted;
 mod names;
-mod outside;
 mod passthrough;
 mod reads_writes;
 mod sweep;
@@ -51,12 +49,10 @@ use names::Names;
 use nix::libc::O_TMPFILE;
 use nix::mount::{MsFlags, mount, umount};
 use nix::sched::{CloneFlags, unshare};
-use outside::{DataOutside, not_watched};
 use raftq_common::clock::{since, wait_for};
 use raftq_common::disk_report::DiskReport;
 use raftq_common::error::{Context, Error, Result};
 use raftq_common::host_fault::{Damage, DiskPlan, FileSystem, IoFault};
-use raftq_common::not_data::NotData;
 use raftq_common::process::{self, Signal};
 use raftq_core::rules::host_faults::Observed;
 use raftq_kernel::loop_device;
@@ -89,7 +85,7 @@ const WHOLE_FILE: Range<u64> = 0..u64::MAX;
 const DIRECTORIES: [&str; 2] = ["data", "removed"];
 
 /// How the path of an open file ends that has no name any more, as in `/proc`.
-const REMOVED: &str = "(deleted)";
+pub(crate) const REMOVED: &str = "(deleted)";
 
 pub(crate) struct Disk {
     pub(crate) faults: Arc<Faults>,
@@ -108,8 +104,6 @@ pub(crate) struct Disk {
     filled_by: BTreeMap<String, u64>,
     /// How many changes the layer had counted at the first power failure.
     changes_before_failure: Option<u64>,
-    has_lost_power: bool,
-    outside: Option<io::Result<DataOutside>>,
 }
 
 impl Disk {
@@ -135,8 +129,6 @@ impl Disk {
             filler: None,
             filled_by: BTreeMap::new(),
             changes_before_failure: None,
-            has_lost_power: false,
-            outside: None,
         };
         disk.format().map(|()| disk)
     }
@@ -215,41 +207,17 @@ impl Disk {
         }
     }
 
-    /// These processes are about to run the node's program.
-    pub(crate) fn start(&mut self, node: &[u32]) -> io::Result<()> {
+    /// Its own, and that of its layer.
+    pub(crate) fn devices(&self) -> io::Result<Vec<u64>> {
         let layer = self.layer.as_ref().map(|it| it.below.device);
-        let devices = layer.into_iter().chain([self.device.file.metadata()?.rdev()]).collect();
-        if let Some(Ok(outside)) = &self.outside
-            && let Err(e) = outside.start(node, devices)
-        {
-            self.outside = Some(Err(e));
-        }
-        Ok(())
+        Ok(layer.into_iter().chain([self.device.file.metadata()?.rdev()]).collect())
     }
 
-    /// Responds to `Request::WatchOutside`.
-    pub(crate) fn watch_outside(&mut self, not_data: &[String], is_shipped: bool) {
-        let not_data = NotData::new(not_data.iter().map(String::as_str));
-        if self.outside.is_none() && !not_data.has_all_below("/".as_ref()) {
-            self.outside = Some(DataOutside::new(not_data, is_shipped, self.plan.sync_after_start));
-        }
-    }
-
-    /// Responds to `Request::BeginLoad`.
-    pub(crate) fn begin_load(&self) {
-        self.outside.iter().flatten().for_each(DataOutside::begin_load);
-    }
-
-    /// Responds to `Request::ReportDiskUse`.
+    /// The count of its changes from the last call until a power failure, if one came.
     pub(crate) fn report_use(&mut self) -> Observed {
         self.faults.take_changes();
         let count = self.changes_before_failure.take().map(DiskReport::Affected);
-        let has_lost_power = std::mem::take(&mut self.has_lost_power);
-        let doubt = self.outside.as_ref().filter(|_| has_lost_power).and_then(|it| match it {
-            Ok(outside) => outside.doubt(),
-            Err(e) => Some(not_watched(&e.to_string())),
-        });
-        doubt.map(Observed::Missed).or(count.map(Observed::Disk)).unwrap_or(Observed::DONE)
+        count.map_or(Observed::DONE, Observed::Disk)
     }
 
     /// Drops what was not synced, except for parts that this seed chooses. The node has ended.
@@ -261,7 +229,6 @@ impl Disk {
         let (root, failed) = (self.root()?, || "cutting the power".to_owned());
         let below = self.layer.as_ref().map(|layer| Arc::clone(&layer.below));
         let (mut remarks, mut writes) = (Vec::new(), Writes::default());
-        self.has_lost_power = true;
         if let Some(cache) = below.as_ref().map(|it| &it.cache) {
             self.changes_before_failure.get_or_insert(self.faults.take_changes());
             cache.catch_up().context(failed)?;
@@ -299,7 +266,6 @@ impl Disk {
             remarks.extend(tearing.map(|it| it.keep_parts(root, writes)).transpose()?);
             Ok(())
         })?;
-        self.outside.iter().flatten().for_each(DataOutside::lose_power);
         Ok((!remarks.is_empty()).then(|| remarks.join("; ")))
     }
 
@@ -434,7 +400,7 @@ impl Drop for Disk {
 }
 
 /// A path that leads to an open file, whatever its name is and whatever is mounted above it.
-fn path_of(file: &File) -> PathBuf {
+pub(crate) fn path_of(file: &File) -> PathBuf {
     format!("/proc/self/fd/{}", file.as_raw_fd()).into()
 }
 

@@ -233,7 +233,7 @@ impl Foreign {
             | NodeAction::Wipe
             | NodeAction::Sync
             | NodeAction::BeginLoad
-            | NodeAction::ReportLostFile
+            | NodeAction::ReportOtherFiles
             | NodeAction::ReportDiskUse => Err("raftq did not start it".into()),
             NodeAction::Pause => {
                 match self.watchdog(&site.nodes[node]).filter(|_| !claim.is_disposable()) {

@@ -1,6 +1,7 @@
 //! A path has to be found, but a field of rare responses need not be.
 
 use super::*;
+use crate::adapter::EarlierData;
 use crate::adapter::response::RawResponse;
 
 /// What the last of these responses means by the `answers` of a read, and the paths not found.
@@ -136,11 +137,11 @@ fn the_data_of_an_earlier_run_is_refused_or_avoided() {
     let read =
         &STORE[STORE.find("  read:").expect("it has one")..STORE.find("  remove:").expect("too")];
     assert_eq!(twice(read, ""), [avoided; 2]);
-    let list = r#"  list:
+    let list = r"  list:
     promise: stale
     command: [sh, -c, 'echo [$(grep -shv ^$ $0* | paste -sd,)]', 'DIRECTORY/{{ prefix | percent }}']
     answers: [{ listing: body }]
-"#;
+";
     assert_eq!(twice(read, list), refused);
 }
 

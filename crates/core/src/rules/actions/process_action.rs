@@ -49,6 +49,12 @@ pub enum ProcessAction {
 }
 
 impl ProcessAction {
+    /// Whether it removes a node's data, or its end does.
+    #[must_use]
+    pub const fn wipes(self) -> bool {
+        matches!(self, Self::Wipe | Self::Add | Self::AddLearner | Self::Remove | Self::Replace)
+    }
+
     /// Those of processes and members, in the order in which they are listed in output.
     pub const ALL: [Self; 19] = [
         Self::Kill,

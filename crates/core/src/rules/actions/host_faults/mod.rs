@@ -43,7 +43,7 @@ use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
 pub use fault::{Context, Fault, Impact, Needs, Observed, Properties, Remark};
-pub use request::{Activation, Notice, Request, Response};
+pub use request::{Activation, Notice, Request, Response, Watch};
 
 /// Defines [`HostFault`], [`HostAction`] and the list of grammars.
 macro_rules! host_faults {

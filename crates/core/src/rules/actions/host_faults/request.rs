@@ -26,6 +26,19 @@ impl Activation {
     }
 }
 
+/// Where a node is expected to keep its data.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Watch {
+    /// Its data directory.
+    pub data: PathBuf,
+    /// The patterns of other files, which have no data.
+    pub not_data: Vec<String>,
+    /// Whether it is started as a shipped adapter says, and so has no data in other names.
+    pub is_shipped: bool,
+    /// Whether its disk is synced after its first start.
+    pub is_start_synced: bool,
+}
+
 /// What a helper is asked to do. It answers with a [`Response`].
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Request {
@@ -54,13 +67,13 @@ pub enum Request {
     Thaw,
     /// Write all that is on the disk through, as `sync` does.
     Sync,
-    /// Look for data outside the disk, from the node's next start on.
-    WatchOutside {
-        /// The patterns of files that have none.
-        not_data: Vec<String>,
-        /// Whether the node is started as a shipped adapter says, and so has no data in names.
-        is_shipped: bool,
-    },
+    /// Look for data outside the data directory, from the node's next start on.
+    WatchOutside(Watch),
+    /// The node has ended, and its data directory is emptied.
+    Wipe,
+    /// The response is a miss if data outside has outlasted a wipe. Its remark says why that is not
+    /// known. Either text continues "the wipe".
+    ReportWipes,
     /// The node has started.
     BeginLoad,
     /// Count the node's changes of its disk from now on. If the disk has lost its power since the

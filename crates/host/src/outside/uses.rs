@@ -1,10 +1,11 @@
-//! Notices that a node uses a file which has outlasted a power failure. A log is not used by
+//! Notices that a node uses a file which has outlasted a power failure or a wipe. A log is not used by
 //! opening it for writing, but any other file is.
 
 use super::changes::is_named_like_log;
-use super::state::{is_text, open};
+use super::state::open;
 use crate::disk::REMOVED;
 use nix::sys::fanotify::{Fanotify, MarkFlags, MaskFlags};
+use raftq_common::not_data::is_text;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs::File;
@@ -12,7 +13,7 @@ use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-const READS: MaskFlags = MaskFlags::FAN_ACCESS.union(MaskFlags::FAN_CLOSE_NOWRITE);
+pub(super) const READS: MaskFlags = MaskFlags::FAN_ACCESS.union(MaskFlags::FAN_CLOSE_NOWRITE);
 
 #[derive(Default)]
 pub(super) struct Uses {
@@ -24,11 +25,17 @@ pub(super) struct Uses {
 
 impl Uses {
     pub(super) fn await_use(&mut self, group: &Fanotify, path: &Path) -> io::Result<()> {
-        let why = || io::Error::other(format!("{} cannot be opened", super::quoted(path)));
+        let why = || {
+            io::Error::other(format!("{} cannot be opened", raftq_common::text::quoted_path(path)))
+        };
         let file = open(path).ok_or_else(why)?;
         let (about, is_log) = (file.metadata()?, is_named_like_log(path) || is_text(&file));
-        let uses = if is_log { READS } else { MaskFlags::FAN_OPEN };
-        group.mark(MarkFlags::FAN_MARK_ADD, uses, &file, None::<&str>)?;
+        let uses = if is_log {
+            MaskFlags::FAN_MODIFY
+        } else {
+            MaskFlags::FAN_MODIFY | MaskFlags::FAN_OPEN
+        };
+        group.mark(MarkFlags::FAN_MARK_ADD, READS | uses, &file, None::<&str>)?;
         self.awaited.insert((about.dev(), about.ino()), path.into());
         if let Some(name) = path.file_name().filter(|_| is_log) {
             self.logs.entry(name.into()).or_default().push(path.into());
@@ -45,13 +52,10 @@ impl Uses {
         !self.logs.is_empty()
     }
 
-    /// The path under which this file is awaited, if the event is a use.
-    pub(super) fn used(&self, mask: MaskFlags, file: &File) -> io::Result<Option<&Path>> {
-        if !mask.intersects(READS | MaskFlags::FAN_OPEN) {
-            return Ok(None);
-        }
-        let about = file.metadata()?;
-        Ok(self.awaited.get(&(about.dev(), about.ino())).map(PathBuf::as_path))
+    /// The path under which this file is awaited, if it is.
+    pub(super) fn path_of(&self, file: &File) -> Option<&Path> {
+        let about = file.metadata().ok()?;
+        self.awaited.get(&(about.dev(), about.ino())).map(PathBuf::as_path)
     }
 
     /// The logs among these mapped files.

@@ -1,11 +1,11 @@
 //! Notices that a node changes a file on a mount whose names are not watched. The node has mount
 //! namespaces of its own, so the changes of other programs are not reported.
 
-use super::quoted;
 use crate::{lock, status};
 use crossbeam_channel::{Sender, bounded};
 use nix::sys::fanotify::{Fanotify, MarkFlags, MaskFlags};
 use raftq_common::mounts::Mount;
+use raftq_common::text::quoted_path;
 use rustix::fs::{CWD, Gid, Uid, fstatfs};
 use rustix::thread::{
     CapabilitiesSecureBits, set_capabilities_secure_bits, set_thread_res_gid, set_thread_res_uid,
@@ -82,7 +82,7 @@ impl MountMarks {
                 Ok(false) => drop(lock(&marks).begun.remove(&(mount.id, user))),
                 Err(e) => {
                     lock(&marks).error =
-                        Some(format!("{} cannot be watched: {e}", quoted(&mount.at)));
+                        Some(format!("{} cannot be watched: {e}", quoted_path(&mount.at)));
                 }
             }
             drop(working);

@@ -4,14 +4,11 @@ use rustix::fs::{OFlags, lgetxattr, llistxattr};
 use std::fs::{self, File};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io::{self, ErrorKind, Read};
-use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 /// The contents of a larger file stay unknown.
 const COMPARED_MAX: u64 = 32 << 20;
-
-/// A file is text if so many bytes at each of its ends have no zero.
-const SAMPLE: u64 = 8192;
 
 /// The kernel's limit for the names of a file's extended attributes, and for each value.
 const ATTRIBUTE_MAX: usize = 64 << 10;
@@ -61,15 +58,6 @@ pub(super) fn checksum(path: &Path) -> Option<u64> {
     file.take(COMPARED_MAX).read_to_end(&mut bytes).ok()?;
     bytes.hash(&mut hasher);
     Some(hasher.finish())
-}
-
-pub(super) fn is_text(file: &File) -> bool {
-    let size = file.metadata().map_or(0, |about| about.len());
-    let length = size.min(SAMPLE);
-    let mut bytes = vec![0; length.try_into().unwrap_or_default()];
-    [0, size - length]
-        .iter()
-        .all(|at| file.read_exact_at(&mut bytes, *at).is_ok() && !bytes.contains(&0))
 }
 
 fn attributes(path: &Path, mode: u32) -> u64 {

@@ -2,13 +2,15 @@
 
 use super::directories::Directories;
 use super::file_systems::FileSystems;
-use super::mount_marks::MountMarks;
-use super::quoted;
+use super::mount_marks::{MountMarks, leave_if_remote};
+use crate::disk::{REMOVED, path_of};
 use nix::sys::fanotify::Fanotify;
 use raftq_common::mounts::{self, Mount};
 use raftq_common::not_data::NotData;
+use raftq_common::text::quoted_path;
 use raftq_kernel::fanotify::handles::Event;
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -33,30 +35,37 @@ pub(super) struct Mounts {
     not_data: NotData,
     /// Whether the node is known to keep no data in names outside its disk.
     is_shipped: bool,
+    /// Whether only the node uses these mounts. A mark on a mount of the host would hold the files
+    /// of other programs.
+    are_private: bool,
     /// The devices of the disk and of its layer.
     disk: Vec<u64>,
     file_systems: FileSystems,
     directories: Vec<Directories>,
-    pub(super) marks: MountMarks,
+    marks: MountMarks,
     /// Whether the names of this process's mounts are watched, by device and mount point.
     has_names: BTreeMap<(u64, PathBuf), bool>,
     /// The mounts that have had a mark since the node's last start.
     marked: BTreeSet<u64>,
+    /// Why a mount with a mark may have data.
+    changed: Option<String>,
     /// Why a mount is not watched.
     error: Option<String>,
 }
 
 impl Mounts {
-    pub(super) fn new(not_data: NotData, is_shipped: bool) -> io::Result<Self> {
+    pub(super) fn new(not_data: NotData, is_shipped: bool, are_private: bool) -> io::Result<Self> {
         Ok(Self {
             not_data,
             is_shipped,
+            are_private,
             disk: Vec::new(),
             file_systems: FileSystems::new()?,
             directories: Vec::new(),
             marks: MountMarks::default(),
             has_names: BTreeMap::new(),
             marked: BTreeSet::new(),
+            changed: None,
             error: None,
         })
     }
@@ -68,13 +77,14 @@ impl Mounts {
         self.marks.forget_except(&mounts::own().iter().map(|mount| mount.id).collect());
     }
 
-    /// Watches the new mounts of these processes; `group` is for those that show no names. Returns
-    /// one that the node has made itself, and may have changed unnoticed.
+    /// Watches the new mounts of these processes; `group` is for those that show no names. If it
+    /// `is_late`, the node has been running, and may have changed such a mount unnoticed.
     pub(super) fn search(
         &mut self,
         processes: &[u32],
+        is_late: bool,
         group: impl FnOnce() -> io::Result<Arc<Fanotify>>,
-    ) -> io::Result<Option<PathBuf>> {
+    ) -> io::Result<()> {
         // The host may add and remove mounts meanwhile.
         let mut own = mounts::own();
         let of_process = |&pid| {
@@ -83,7 +93,7 @@ impl Mounts {
         };
         let mut of_node: Vec<(u32, Mount)> = processes.iter().flat_map(of_process).collect();
         if of_node.is_empty() {
-            return Ok(None);
+            return Ok(());
         }
         let latest = mounts::own();
         own.extend(latest.iter().cloned());
@@ -94,17 +104,34 @@ impl Mounts {
                 self.has_names.insert(key, has_names);
             }
         }
-        of_node.retain(|(_, mount)| self.needs_mark(mount, &own));
-        let mut made_by_node = None;
+        of_node.retain(|(_, mount)| self.needs_mark(mount, &own) && self.are_private);
         for (_, mount) in &of_node {
-            if self.marked.insert(mount.id) && own.iter().all(|it| it.id != mount.id) {
-                made_by_node = Some(mount.at.clone());
+            if self.marked.insert(mount.id) && is_late && own.iter().all(|it| it.id != mount.id) {
+                self.changed
+                    .get_or_insert(format!("it has mounted {} itself", quoted_path(&mount.at)));
             }
         }
         if !of_node.is_empty() {
             self.marks.add(&group()?, of_node);
         }
-        Ok(made_by_node)
+        Ok(())
+    }
+
+    /// Changes of the node's start do not count, and may have ended a mark.
+    pub(super) fn begin_load(&mut self) {
+        self.changed = None;
+        self.marks.forget_except(&BTreeSet::new());
+    }
+
+    /// The node has changed this file, on a mount that has a mark in `group`.
+    pub(super) fn note(&mut self, group: &Fanotify, file: &File) -> io::Result<()> {
+        let path = fs::read_link(path_of(file))?.to_string_lossy().into_owned();
+        let path = Path::new(path.trim_end_matches(REMOVED).trim_end());
+        if leave_if_remote(group, file)? || !self.not_data.has(path) {
+            let place = "in a place that cannot be watched closely, such as NFS or FUSE";
+            self.changed.get_or_insert(format!("it has changed {} {place}", quoted_path(path)));
+        }
+        Ok(())
     }
 
     /// Takes the events of names. Each comes with its source, for `paths`.
@@ -133,7 +160,7 @@ impl Mounts {
     }
 
     pub(super) fn error(&self) -> Option<String> {
-        self.error.clone().or_else(|| self.marks.error())
+        self.error.clone().or_else(|| self.changed.clone()).or_else(|| self.marks.error())
     }
 
     fn watch_names(&mut self, mount: &Mount) -> bool {
@@ -149,7 +176,7 @@ impl Mounts {
         match Directories::below(&mount.at, &self.not_data) {
             Ok(directories) => self.directories.push(directories),
             Err(e) => {
-                let (at, kind) = (quoted(&mount.at), &mount.kind);
+                let (at, kind) = (quoted_path(&mount.at), &mount.kind);
                 self.error.get_or_insert(format!("the {kind} at {at} cannot be watched: {e}"));
             }
         }
@@ -164,7 +191,8 @@ impl Mounts {
             return !self.has_names.iter().any(|(key, has)| key.0 == mount.device && *has);
         }
         if !is_any(mount, VOLATILE) {
-            self.error.get_or_insert(format!("only the node has mounted {}", quoted(&mount.at)));
+            self.error
+                .get_or_insert(format!("only the node has mounted {}", quoted_path(&mount.at)));
         }
         false
     }

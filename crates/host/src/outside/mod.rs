@@ -1,0 +1,109 @@
+//! Finds data that a node keeps outside its data directory. No *loss* reaches it there: neither a
+//! power failure nor a wipe.
+//!
+//! ```text
+//! watcher.rs       collects the events
+//! changes.rs       the paths that the node has touched, and which of them count (state.rs)
+//! uses.rs          notices that it uses a file after a loss
+//! processes.rs     separates its events from those of other programs
+//! mounts.rs        chooses one of these for each mount:
+//!   file_systems.rs, directories.rs, mount_marks.rs
+//! ```
+
+mod changes;
+mod directories;
+mod file_systems;
+mod mount_marks;
+mod mounts;
+mod processes;
+mod state;
+mod uses;
+mod watcher;
+
+use crate::lock;
+use crate::repeated::Repeated;
+use mounts::Mounts;
+use raftq_common::not_data::NotData;
+use raftq_core::rules::host_faults::Watch;
+use std::io;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use watcher::Watcher;
+
+/// How often events are collected.
+const STEP: Duration = Duration::from_millis(100);
+
+pub(crate) struct DataOutside {
+    /// Or why nothing is watched.
+    watching: Result<(Arc<Mutex<Watcher>>, Repeated), String>,
+    is_start_synced: bool,
+}
+
+/// Why a loss may have missed data. Each text continues "the power failure" or "the wipe".
+#[derive(Default)]
+pub(crate) struct Doubts {
+    pub(crate) found: Option<String>,
+    pub(crate) unseen: Option<String>,
+}
+
+impl DataOutside {
+    /// Nothing, if the adapter lists all files.
+    pub(crate) fn new(watch: &Watch, has_own_mounts: bool) -> Option<Self> {
+        let not_data = NotData::new(&watch.not_data, &watch.data);
+        if not_data.has_all_below("/".as_ref()) {
+            return None;
+        }
+        let start = || {
+            let mounts = Mounts::new(not_data.clone(), watch.is_shipped, has_own_mounts)?;
+            let watcher = Arc::new(Mutex::new(Watcher::new(not_data, mounts)));
+            let shared = Arc::clone(&watcher);
+            let step = move || {
+                lock(&shared).attempt(Watcher::step);
+                Some(STEP)
+            };
+            io::Result::Ok((watcher, Repeated::start(STEP, step).map_err(io::Error::other)?))
+        };
+        let watching = start().map_err(|e| e.to_string());
+        Some(Self { watching, is_start_synced: watch.is_start_synced })
+    }
+
+    /// These processes are about to run the node's program, with a disk on these devices.
+    pub(crate) fn start(&mut self, pids: &[u32], disk: Vec<u64>) {
+        if let Some(Err(e)) = self.with_events(|watcher| watcher.start(pids, disk)) {
+            self.watching = Err(e.to_string());
+        }
+    }
+
+    /// What the node has written so far belongs to its start.
+    pub(crate) fn begin_load(&self) {
+        self.with_events(Watcher::begin_load);
+    }
+
+    /// The node has ended by a power failure.
+    pub(crate) fn lose_power(&self) {
+        self.with_events(|watcher| watcher.lose(!self.is_start_synced));
+    }
+
+    /// The node has ended, and its data directory is emptied.
+    pub(crate) fn wipe(&self) {
+        self.with_events(|watcher| watcher.lose(true));
+    }
+
+    pub(crate) fn doubts(&self) -> Doubts {
+        let found = self.with_events(|it| it.found()).flatten();
+        let unseen = self.with_events(|it| it.doubt.clone()).flatten();
+        let unseen = unseen.or_else(|| self.watching.as_ref().err().cloned()).map(|why| {
+            format!(
+                "may not have reached all its data: raftq could not follow its other files ({why})"
+            )
+        });
+        Doubts { found, unseen }
+    }
+
+    /// Does a job after the events so far.
+    fn with_events<T>(&self, job: impl FnOnce(&mut Watcher) -> T) -> Option<T> {
+        let mut watcher = lock(&self.watching.as_ref().ok()?.0);
+        watcher.attempt(Watcher::collect);
+        Some(job(&mut watcher))
+    }
+}
