@@ -1,15 +1,13 @@
 //! The files outside a node's data directory that have none of its data.
 
-use std::fs::File;
-use std::os::unix::fs::FileExt;
 use std::path::Path;
 use wildmatch::WildMatch;
 
 /// What programs and their runtimes leave for the next start, or unpack at each one.
 const ALWAYS: &str = "*.pid pid *.lock *.lck lock LOCK *.so hsperfdata_* __pycache__/*";
 
-/// A file is text if so many bytes at each of its ends have no zero.
-const SAMPLE: u64 = 8192;
+/// The names of logs, also after they have rotated.
+const LOGS: [&str; 5] = ["*.log", "*.log.*", "*.log-*", "*.out", "*.err"];
 
 /// The patterns of an adapter's `node.not_data`, and raftq's own.
 #[derive(Clone, Debug)]
@@ -55,14 +53,11 @@ impl NotData {
     }
 }
 
-/// Whether a file is text, as logs are.
+/// Whether a file has the name of a log. It is data all the same if its node reads it.
 #[must_use]
-pub fn is_text(file: &File) -> bool {
-    let size = file.metadata().map_or(0, |about| about.len());
-    let length = size.min(SAMPLE);
-    let mut bytes = vec![0; length.try_into().unwrap_or_default()];
-    let mut is_text_at = |at| file.read_exact_at(&mut bytes, at).is_ok() && !bytes.contains(&0);
-    is_text_at(0) && is_text_at(size - length)
+pub fn is_named_like_log(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    LOGS.iter().any(|pattern| WildMatch::new(pattern).matches(&name))
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use crate::clock::Clocks;
 use crate::command::Commands;
 use crate::disk::Disk;
 use crate::exposure::Exposure;
-use crate::outside::{DataOutside, Doubts};
+use crate::outside::DataOutside;
 use crate::pressure::Pressure;
 use raftq_common::error::{Context, Error, Result};
 use raftq_common::host_fault::{Damage, IoFault, Script, Skew};
@@ -73,16 +73,11 @@ impl Helper {
             }
             Request::BeginLoad => self.outside.iter().for_each(DataOutside::begin_load),
             Request::Wipe => self.outside.iter().for_each(DataOutside::wipe),
-            Request::ReportWipes => {
-                let Doubts { found, unseen } = self.doubts();
-                return Ok(found.map_or(Observed::Done(unseen), Observed::Missed));
-            }
+            Request::ReportWipes => return Ok(self.unless_outside(Observed::DONE)),
             Request::ReportDiskUse => {
                 let used = self.disk()?.report_use();
-                let doubts = std::mem::take(&mut self.has_lost_power).then(|| self.doubts());
-                return Ok(doubts
-                    .and_then(|it| it.found.or(it.unseen))
-                    .map_or(used, Observed::Missed));
+                let has_lost_power = std::mem::take(&mut self.has_lost_power);
+                return Ok(if has_lost_power { self.unless_outside(used) } else { used });
             }
         }
         Ok(Observed::DONE)
@@ -151,8 +146,9 @@ impl Helper {
         })
     }
 
-    fn doubts(&self) -> Doubts {
-        self.outside.as_ref().map(DataOutside::doubts).unwrap_or_default()
+    /// A miss instead, if the node may have data outside its data directory.
+    fn unless_outside(&self, observed: Observed) -> Observed {
+        self.outside.as_ref().and_then(DataOutside::doubt).map_or(observed, Observed::Missed)
     }
 
     fn disk(&mut self) -> Result<&mut Disk> {

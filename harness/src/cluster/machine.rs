@@ -54,7 +54,7 @@ pub enum NodeAction {
     BeginLoad,
     /// Sends [`Request::ReportDiskUse`], if it has a disk of its own.
     ReportDiskUse,
-    /// A miss if it had data outside its data directory at a wipe. The remark says why files there
+    /// A miss if it may have had data outside its data directory at a wipe. The remark says why files there
     /// may explain a violation. Either text continues the node's name.
     ReportOtherFiles,
 }
@@ -244,19 +244,16 @@ impl LocalNode {
             Observed::DONE
         };
         let Some(files) = &self.other_files else { return Ok(Observed::DONE) };
-        let of_wipe = |what| format!("was wiped, but that {what}");
         let kept = files.kept().filter(|_| is_wiped).map(|it| format!("did not reach {it}"));
-        let unseen = match (seen, kept) {
-            (Observed::Missed(what), _) | (_, Some(what)) => {
-                return Ok(Observed::Missed(of_wipe(what)));
-            }
-            (seen, None) => seen.remark().map(of_wipe),
-        };
+        let seen = if let Observed::Missed(what) = seen { Some(what) } else { None };
+        if let Some(what) = seen.or(kept) {
+            return Ok(Observed::Missed(format!("had a wipe that {what}")));
+        }
         let older = files.older().map(|it| format!("has started with {it} from before this run"));
         let lost = is_restarted.then(|| files.fresh()).flatten().map(|it| {
             format!("lost {it} at a restart, like all files in its `private_tmp` or `image`")
         });
-        Ok(Observed::Done(older.or(lost).or(unseen)))
+        Ok(Observed::Done(older.or(lost)))
     }
 
     fn kill(&mut self) -> Result<()> {

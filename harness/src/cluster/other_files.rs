@@ -2,10 +2,11 @@
 //! make raftq do something else than a scenario says: a restart loses those in a `private_tmp` or in
 //! the copy of an `image`, and neither a wipe nor a new run removes the others.
 
-use raftq_common::not_data::{NotData, is_text};
+use raftq_common::not_data::{NotData, is_named_like_log};
 use raftq_common::text::quoted_paths;
 use std::collections::BTreeSet;
 use std::fs::{self, File};
+use std::io::Read;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -13,6 +14,9 @@ use std::time::SystemTime;
 
 /// The place for logs, and what raftq itself writes into an image.
 const NO_DATA: [&str; 2] = ["/var/log/*", "/etc/hosts"];
+
+/// A file is text if so many of its first bytes have no zero.
+const SAMPLE: u64 = 8192;
 
 /// The permission of a link in `/proc/PID/fd` whose file is open for writing.
 const IS_WRITABLE: u32 = 0o200;
@@ -22,7 +26,7 @@ pub(super) struct OtherFiles {
     not_data: NotData,
     /// They last as long as this does.
     fresh: Vec<Fresh>,
-    /// The files that were open for writing, except for text, which may be a log.
+    /// The files that were open for writing, except for logs.
     open: BTreeSet<PathBuf>,
     /// Those of them that are older than the node.
     older: BTreeSet<PathBuf>,
@@ -66,10 +70,11 @@ impl OtherFiles {
         let is_writable = link.symlink_metadata().ok()?.mode() & IS_WRITABLE != 0;
         let path = fs::read_link(link).ok().filter(|it| is_writable && !self.not_data.has(it))?;
         let about = link.metadata().ok().filter(|it| it.is_file() && it.nlink() > 0)?;
+        let is_log = is_named_like_log(&path) && is_text(link);
         // The others end with the node.
         let is_lasting =
             path.metadata().is_ok_and(|it| (it.dev(), it.ino()) == (about.dev(), about.ino()));
-        if is_lasting && !is_text(&File::open(link).ok()?) {
+        if is_lasting && !is_log {
             self.older
                 .extend(about.created().is_ok_and(|at| at < first_start).then(|| path.clone()));
             self.open.insert(path);
@@ -118,6 +123,13 @@ impl Fresh {
         }
         files
     }
+}
+
+/// Many stores call their binary files logs.
+fn is_text(path: &Path) -> bool {
+    let mut first = Vec::new();
+    let read = File::open(path).and_then(|file| file.take(SAMPLE).read_to_end(&mut first));
+    read.is_ok() && !first.contains(&0)
 }
 
 fn entries(directory: &Path) -> impl Iterator<Item = fs::DirEntry> + use<> {

@@ -10,6 +10,7 @@ import mmap
 import os
 import socket
 import sys
+import tempfile
 import time
 from pathlib import Path
 
@@ -73,6 +74,9 @@ def make_name(order, new):
     elif order == "touch_briefly":
         new.touch()
         new.unlink()
+    elif order == "write_nameless":
+        with tempfile.TemporaryFile(dir=new.parent) as file:
+            file.write(b"text")
     elif order == "unpack_library":
         new.with_suffix(".so").write_bytes(b"\0")
     elif order in ("remove", "touch_again", "set_attribute"):
@@ -99,7 +103,7 @@ def serve(setup, ready):
     if setup["is_nobody"]:
         os.setgid(NOBODY)
         os.setuid(NOBODY)
-    path, line = Path(setup["file"]), b"a line\n" if setup["is_text"] else b"a\0record"
+    path, line = Path(setup["file"]), b"a line\n"
     if not path.exists():
         path.write_bytes(line)
     path.with_name("started").touch()

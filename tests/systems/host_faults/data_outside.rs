@@ -3,7 +3,8 @@
 use super::{must_end, scenario};
 use fastrand::Rng;
 use raftq_harness::owner::Scratch;
-use raftq_testkit::experiment::{Ran, run_text};
+use raftq_testkit::RAFTQ;
+use raftq_testkit::experiment::{Ran, root, run_text};
 use serde_json::json;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -31,7 +32,7 @@ fn a_log_file_on_the_disk_does_not_stand_for_the_data() {
     let data = elsewhere.path().join("etcd").display().to_string();
     let args = data.clone() + "\n    - --log-level=debug\n    - --log-outputs={{ node.data }}/log";
     let ran = cut_power(&elsewhere, &ETCD.replace("{{ node.data }}/etcd", &args));
-    must_end(&ran, 2, &format!("the power failure of n1 did not reach `{data}/"));
+    must_end(&ran, 2, &format!("the power failure of n1 did not reach `{data}`"));
 }
 
 #[test]
@@ -59,18 +60,44 @@ fn a_file_in_a_private_tmp_may_explain_a_violation_unless_the_adapter_says_no() 
 }
 
 #[test]
+fn a_loss_of_data_in_an_image_is_explained() {
+    let directory = Scratch::new("rqunit").expect("a directory");
+    let import =
+        "tar -chC $0 bin/etcd $(ldd $0/bin/etcd | grep -o '/[^ ]*') | podman import - etcd";
+    let etcd = root().join(".tools/etcd/usr");
+    let made = Command::new("sh").args(["-c", import]).arg(etcd).output().expect("a shell");
+    assert!(made.status.success(), "{made:?}");
+    let (head, rest) = ETCD.split_once("  program:").expect("it has a program");
+    let rest = &rest[rest.find("  args:").expect("it has arguments")..];
+    let adapter = format!("{head}  image: localhost/etcd\n  program: /bin/etcd\n{rest}");
+    let adapter = adapter.replace("version_args:", "#").replace("min_version:", "#");
+    let rules = "rules: [{ node: n1, do: crash, for: 100ms }]\nchecks: [recovers]";
+    let write = |name, text| fs::write(directory.path().join(name), text).expect("it is written");
+    write("s.yaml", scenario("adapter: ./a.yaml, nodes: 1", rules));
+    for (data, code) in [("{{ node.data }}", 0), ("/var/lib", 2)] {
+        write("a.yaml", adapter.replace("{{ node.data }}", data));
+        let mut raftq = Command::new(RAFTQ);
+        raftq.args(["run", "s.yaml"]).env("XDG_CACHE_HOME", directory.path());
+        let ran = raftq.current_dir(directory.path()).output().expect("raftq");
+        assert_eq!(ran.status.code(), Some(code), "{ran:?}");
+        let is_named = String::from_utf8_lossy(&ran.stdout).contains("n1 lost `/var/lib/etcd/");
+        assert_eq!(is_named, code == 2, "{ran:?}");
+    }
+}
+
+#[test]
 fn a_wipe_that_leaves_data_is_undecided() {
     let directory = Scratch::new("rqunit").expect("a directory");
     let outside = directory.path().display();
     let wal =
         format!("{{{{ node.data }}}}/etcd\n    - --wal-dir={outside}/wal-{{{{ node.name }}}}");
-    let script = format!("cd {outside}; [ -s id-$0 ] || echo $$ >id-$0; cat id-$0");
+    let script = format!("cd {outside}; echo $$ >>id-$0.log; head -1 id-$0.log");
     let id = format!(
         "before: [{{ command: [sh, -c, '{script}', '{{{{ node.name }}}}'] }}]\n  join_args:"
     );
     for (adapter, code, words) in [
-        (ETCD.replace("{{ node.data }}/etcd", &wal), 2, "/wal-n3/"),
-        (ETCD.replace("join_args:", &id), 2, "/id-n3`"),
+        (ETCD.replace("{{ node.data }}/etcd", &wal), 2, "/wal-n3`"),
+        (ETCD.replace("join_args:", &id), 2, "/id-n3.log`"),
         (ETCD.replace("join_args:", "not_data: [other]\n  join_args:"), 0, "holds"),
     ] {
         let path = directory.path().join("adapter.yaml");
@@ -78,7 +105,7 @@ fn a_wipe_that_leaves_data_is_undecided() {
         let steps = "steps: [{ node: n3, do: replace }, { until: done }]\nchecks: [recovers]";
         let ran = run_text(&scenario(&format!("adapter: {}", path.display()), steps), &[]);
         must_end(&ran, code, words);
-        assert_eq!(ran.said().contains("n3 was wiped, but that did not reach"), code == 2);
+        assert_eq!(ran.said().contains("n3 had a wipe that did not reach"), code == 2);
     }
 }
 
@@ -92,18 +119,14 @@ fn the_data_of_an_earlier_run_is_refused() {
 }
 
 #[test]
-fn what_the_first_start_makes_is_data_unless_each_start_writes_it_before_it_reads() {
+fn what_the_first_start_makes_may_be_data_except_for_logs() {
     for (script, not_data, code) in [
-        ("echo same >file; cat file", "other", 0),
-        ("echo same >new; mv new file; cat file", "other", 0),
-        ("mkdir -p logs; date >>logs/file", "other", 0),
-        ("cat file; echo vote >>file", "other", 2),
-        ("cat file; echo vote >>file", "file", 0),
-        ("cat file; echo same >file", "other", 2),
-        ("[ -e file ] || echo done >file", "other", 2),
-        ("touch file", "other", 2),
+        ("mkdir -p logs; date >>logs/a.log; echo $$ >a.pid", "other", 0),
+        ("echo same >file; cat file", "other", 2),
+        ("echo same >file; cat file", "file", 0),
+        ("[ -e file.log ] || echo $$ >file.log; cat file.log", "other", 2),
         ("ln -sf log1 file", "other", 2),
-        ("mkdir -p file", "other", 2),
+        ("mkdir -p file; echo $$ >file/pid", "other", 2),
     ] {
         let directory = Scratch::new("rqunit").expect("a directory");
         let outside = directory.path().display();
@@ -111,7 +134,7 @@ fn what_the_first_start_makes_is_data_unless_each_start_writes_it_before_it_read
         let keys = format!("{before}\n  not_data: [{not_data}]\n  join_args:");
         let ran = cut_power(&directory, &EMBEDDED.replace("join_args:", &keys));
         assert_eq!(ran.code, Some(code), "{script}: {}", ran.said());
-        assert_eq!(ran.said().contains(&format!("did not reach `{outside}/file`")), code == 2);
+        assert_eq!(ran.said().contains(&format!("did not reach `{outside}/file")), code == 2);
     }
 }
 
@@ -146,13 +169,13 @@ const NEW_NAMES: [&str; 8] =
     ["link", "relink", "touch", "write", "mkdir", "mkdir_deep", "touch_in_logs", "touch_in_shm"];
 /// These concern `started`, which each start makes unless it exists.
 const OLD_NAME: [&str; 3] = ["remove", "set_attribute", "touch_again"];
-const HARMLESS: [&str; 3] = ["rotate_log", "touch_briefly", "unpack_library"];
+const HARMLESS: [&str; 4] = ["write_nameless", "rotate_log", "touch_briefly", "unpack_library"];
 
 /// What a node does with one file outside its disk.
 #[derive(Debug)]
 struct Case {
     place: Place,
-    is_text: bool,
+    is_log: bool,
     /// Whether each order is done by a process that ends at once.
     forks: bool,
     /// The orders after each start, and the fault that follows them.
@@ -171,7 +194,7 @@ impl Drop for Mounted {
 impl Case {
     fn draw(seed: u64) -> Self {
         let mut rng = Rng::with_seed(seed);
-        let (place, is_text) = (PLACES[seed as usize % PLACES.len()], rng.bool());
+        let (place, is_log) = (PLACES[seed as usize % PLACES.len()], rng.bool());
         let count = rng.usize(2..=4);
         let start = |number| {
             let fault = rng.choice(["crash", "power_failure", "power_failure"]);
@@ -180,7 +203,7 @@ impl Case {
             let orders = orders.into_iter().filter_map(|(it, is_due)| it.filter(|_| is_due));
             (orders.collect(), fault.filter(|_| number + 1 < count))
         };
-        Self { place, is_text, forks: false, starts: (0..count).map(start).collect() }
+        Self { place, is_log, forks: false, starts: (0..count).map(start).collect() }
     }
 
     fn draw_names(seed: u64) -> Self {
@@ -225,7 +248,7 @@ impl Case {
                 doubt.0 |= survived.0 && (reads || maps);
                 // A mapping is recognized by its name.
                 doubt.1 |= has_survived && maps;
-                doubt.1 |= survived.1 && order != "replace" && (reads || maps || !self.is_text);
+                doubt.1 |= survived.1 && order != "replace" && (reads || maps);
                 if order == "replace" {
                     survived = (false, false);
                 }
@@ -237,6 +260,8 @@ impl Case {
                 has_survived |= survived.1;
                 if [Place::Fuse, Place::FuseOfUser].contains(&self.place) {
                     doubt = (doubt.0 | changed.0, doubt.1 | changed.1);
+                } else if !self.is_log {
+                    doubt = (doubt.0 | changed.0, doubt.1 | changed.0);
                 }
             }
         }
@@ -274,8 +299,7 @@ impl Case {
         let _mounted = self.mount(&files);
         let setup = json!({
             "directory": directory.path(),
-            "file": files.join("state"),
-            "is_text": self.is_text,
+            "file": files.join(if self.is_log { "state.log" } else { "state" }),
             "forks": self.forks,
             "is_nobody": self.place == Place::FuseOfUser,
             "unshares": self.place == Place::Unshared,
@@ -319,28 +343,28 @@ fn try_seeds(draw: fn(u64) -> (Case, (bool, bool)), words: &[&str]) {
 }
 
 #[test]
-fn a_file_outside_is_data_if_the_node_uses_it_after_a_power_failure() {
+fn a_file_outside_is_data_unless_it_is_a_log_that_the_node_does_not_read() {
     let draw = |seed| (Case::draw(seed), Case::draw(seed).expected());
-    try_seeds(draw, &["/state`, which the node had changed", "such as NFS or FUSE"]);
+    try_seeds(draw, &["/files/state", "one of them cannot be opened"]);
 }
 
 #[test]
 fn a_changed_name_outside_may_be_data() {
     let draw = |seed| (Case::draw_names(seed), Case::draw_names(seed).expected_for_names());
-    try_seeds(draw, &[", which the node had made or removed"]);
+    try_seeds(draw, &[", which the node had made, changed or removed"]);
 }
 
 #[test]
 fn more_changed_files_than_raftq_can_follow_are_a_doubt() {
     let starts = vec![(vec!["scatter"], Some("power_failure")), (vec![], None)];
-    let ran = Case { place: Place::Ramfs, is_text: true, forks: false, starts }.run();
+    let ran = Case { place: Place::Ramfs, is_log: true, forks: false, starts }.run();
     must_end(&ran, 2, "it changed thousands, such as");
 }
 
 #[test]
 fn a_user_may_read_a_log_and_make_files_during_the_run() {
     let directory = Scratch::new("rqunit").expect("a directory");
-    let log = directory.path().join("log").display().to_string();
+    let log = directory.path().join("a.log").display().to_string();
     let sidecar = format!(
         "sidecars: [{{ command: [sh, -c, 'while :; do date >>{log}; sleep 0.01; done'] }}]"
     );

@@ -1,75 +1,57 @@
 //! The paths outside its data directory that a node has touched, and which of them may be its data.
 //!
-//! Each is compared with its state when the load began. No event shows that a name is looked up, so
-//! a changed name always counts. Changed contents count if the node uses them afterwards.
+//! No event shows that a name is looked up, or a size is read. So each change counts, even if it
+//! looks like settings or a cache. Only a log is excused, as long as the node does not read it.
 
 use super::state::{Entry, checksum};
-use super::uses::READS;
 use nix::sys::fanotify::MaskFlags;
-use std::collections::{BTreeMap, BTreeSet};
+use raftq_common::not_data::is_named_like_log;
+use raftq_common::text::quoted_path;
+use std::collections::BTreeMap;
 use std::io;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use wildmatch::WildMatch;
 
 /// From so many paths on, those that have come and gone are forgotten.
 const PATHS_MAX: usize = 32_768;
 
-/// The names of logs, which change when they rotate.
-const LOGS: [&str; 3] = ["*.log", "*.log.*", "*.log-*"];
-
 #[derive(Default)]
-pub(super) struct Changes {
-    paths: BTreeMap<PathBuf, Touched>,
-}
+pub(super) struct Changes(BTreeMap<PathBuf, Touched>);
 
 #[derive(Default)]
 struct Touched {
     /// These two are as when the load began, if that is known.
     entry: Option<Entry>,
     checksum: Option<u64>,
-    is_made_by_node: bool,
-    /// Whether it has outlasted a loss with other contents.
-    has_changed: bool,
-    /// If it is of the first start, and has outlasted a loss unchanged: when it was written.
-    written_at: Option<(i64, i64)>,
-    /// What the node has done with it after a loss: at all, and first.
-    is_used: bool,
-    is_read_first: Option<bool>,
+    /// Otherwise the node has only set its attributes.
+    is_written: bool,
 }
 
-/// What has outlasted a loss.
+/// The changes that have outlasted a loss.
 #[derive(Default)]
 pub(super) struct Survivors {
-    /// They may be data.
-    pub(super) names: Vec<PathBuf>,
-    /// They may be data if the node uses them.
-    pub(super) files: Vec<PathBuf>,
+    pub(super) logs: Vec<PathBuf>,
+    pub(super) others: Vec<PathBuf>,
 }
 
 impl Changes {
     /// The first event of a path shows what it has been before.
     pub(super) fn note(&mut self, path: PathBuf, mask: MaskFlags) -> io::Result<()> {
-        if self.paths.contains_key(&path) {
+        // It is a file without a name, or its removal has another event.
+        if mask == MaskFlags::FAN_CLOSE_WRITE && Entry::at(&path)? == Entry::Absent {
             return Ok(());
         }
-        let mut touched = Touched::default();
-        if mask.intersects(MaskFlags::FAN_CREATE | MaskFlags::FAN_MOVED_TO) {
-            (touched.entry, touched.is_made_by_node) = (Some(Entry::Absent), true);
-        } else if mask == MaskFlags::FAN_CLOSE_WRITE {
-            touched.entry = Some(Entry::at(&path)?);
-        }
-        self.paths.insert(path, touched);
-        if self.paths.len() > PATHS_MAX {
+        let is_made = mask.intersects(MaskFlags::FAN_CREATE | MaskFlags::FAN_MOVED_TO);
+        let touched = (self.0.entry(path)).or_insert_with(|| Touched {
+            entry: is_made.then_some(Entry::Absent),
+            ..Touched::default()
+        });
+        touched.is_written |= is_made || mask.contains(MaskFlags::FAN_CLOSE_WRITE);
+        if self.0.len() > PATHS_MAX {
             let is_absent = |path: &Path| Entry::at(path).is_ok_and(|it| it == Entry::Absent);
-            self.paths.retain(|path, it| it.entry != Some(Entry::Absent) || !is_absent(path));
-            if self.paths.len() > PATHS_MAX / 2 {
-                let last = self.paths.pop_last().unwrap_or_default().0;
-                self.paths.clear();
-                let why = format!(
-                    "it changed thousands, such as {}",
-                    raftq_common::text::quoted_path(&last)
-                );
+            self.0.retain(|path, it| it.entry != Some(Entry::Absent) || !is_absent(path));
+            if self.0.len() > PATHS_MAX / 2 {
+                let last = std::mem::take(&mut self.0).pop_last().unwrap_or_default().0;
+                let why = format!("it changed thousands, such as {}", quoted_path(&last));
                 return Err(io::Error::other(why));
             }
         }
@@ -78,7 +60,7 @@ impl Changes {
 
     /// What the node has written so far belongs to its start, and a later start may write it again.
     pub(super) fn begin_load(&mut self) -> io::Result<()> {
-        for (path, touched) in &mut self.paths {
+        for (path, touched) in &mut self.0 {
             (touched.entry, touched.checksum) = (Some(Entry::at(path)?), checksum(path));
         }
         Ok(())
@@ -86,65 +68,25 @@ impl Changes {
 
     /// The node's disk has lost what was not synced, or everything. `with_start` says whether that
     /// would have hit the files of the first start, too.
-    pub(super) fn lose(&mut self, with_start: bool) -> io::Result<Survivors> {
+    pub(super) fn survivors(&self, with_start: bool) -> io::Result<Survivors> {
         let mut survivors = Survivors::default();
-        for (path, touched) in &mut self.paths {
+        for (path, touched) in &self.0 {
             let now = Entry::at(path)?;
-            let is_of_start = with_start && touched.is_made_by_node && !is_of_log(path, &now);
-            if touched.has_other_name(path, &now) || is_of_start && is_only_a_name(path, &now) {
-                survivors.names.push(path.clone());
-            } else if let Entry::File(_) = now {
-                touched.has_changed |= touched.has_other_contents(path);
-                if is_of_start && !touched.has_changed {
-                    touched.written_at = touched.written_at.or_else(|| written_at(path));
-                }
-                if touched.has_changed || with_start {
-                    survivors.files.push(path.clone());
-                }
+            let is_file = matches!(now, Entry::File(_));
+            let has_changed = with_start && touched.is_written && now != Entry::Absent
+                || touched.entry.as_ref() != Some(&now)
+                || is_file && touched.checksum.is_none_or(|it| checksum(path) != Some(it));
+            let was_log = match &touched.entry {
+                Some(before) => is_of_log(path, before),
+                None => is_named_like_log(path),
+            };
+            match (has_changed, was_log && is_of_log(path, &now)) {
+                (true, true) if is_file => survivors.logs.push(path.clone()),
+                (true, false) => survivors.others.push(path.clone()),
+                _ => {}
             }
         }
         Ok(survivors)
-    }
-
-    /// The node has done this to one of the surviving files.
-    pub(super) fn note_use(&mut self, path: &Path, mask: MaskFlags) {
-        let touched = self.paths.entry(path.into()).or_default();
-        touched.is_used |= mask.intersects(READS | MaskFlags::FAN_OPEN);
-        if mask.intersects(READS | MaskFlags::FAN_MODIFY) {
-            touched.is_read_first.get_or_insert(mask.intersects(READS));
-        }
-    }
-
-    /// The files that the node has used after a loss, and that have changed at any time.
-    pub(super) fn used(&self) -> BTreeSet<PathBuf> {
-        self.select(|path, it| it.is_used && (it.has_changed || it.has_other_contents(path)))
-    }
-
-    /// The files of the first start, except for settings: each start writes those before it reads.
-    pub(super) fn kept_from_start(&self) -> BTreeSet<PathBuf> {
-        self.select(|path, it| {
-            it.written_at.is_some()
-                && (it.is_read_first == Some(true) || it.written_at == written_at(path))
-        })
-    }
-
-    fn select(&self, is_meant: impl Fn(&Path, &Touched) -> bool) -> BTreeSet<PathBuf> {
-        let meant = self.paths.iter().filter(|(path, touched)| is_meant(path, touched));
-        meant.map(|(path, _)| path.clone()).collect()
-    }
-}
-
-impl Touched {
-    fn has_other_name(&self, path: &Path, now: &Entry) -> bool {
-        let is_of_log = |entry| is_of_log(path, entry);
-        match &self.entry {
-            Some(before) => before != now && !(is_of_log(before) && is_of_log(now)),
-            None => !(is_named_like_log(path) && is_of_log(now)),
-        }
-    }
-
-    fn has_other_contents(&self, path: &Path) -> bool {
-        self.checksum.is_none_or(|before| checksum(path) != Some(before))
     }
 }
 
@@ -154,24 +96,6 @@ fn is_of_log(path: &Path, entry: &Entry) -> bool {
         Entry::File(_) => is_named_like_log(path),
         // Some logs have a link to their latest part.
         Entry::Link(target) => is_named_like_log(target),
-        Entry::Directory(_) => false,
+        Entry::Directory(_) => path.ends_with("log") || path.ends_with("logs"),
     }
-}
-
-fn is_only_a_name(path: &Path, entry: &Entry) -> bool {
-    match entry {
-        Entry::Absent => false,
-        Entry::Link(_) => true,
-        Entry::File(_) => path.metadata().is_ok_and(|about| about.len() == 0),
-        Entry::Directory(_) => path.read_dir().is_ok_and(|mut all| all.next().is_none()),
-    }
-}
-
-fn written_at(path: &Path) -> Option<(i64, i64)> {
-    path.symlink_metadata().ok().map(|about| (about.ctime(), about.ctime_nsec()))
-}
-
-pub(super) fn is_named_like_log(path: &Path) -> bool {
-    let name = path.file_name().unwrap_or_default().to_string_lossy();
-    LOGS.iter().any(|pattern| WildMatch::new(pattern).matches(&name))
 }

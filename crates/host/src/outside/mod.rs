@@ -4,7 +4,7 @@
 //! ```text
 //! watcher.rs       collects the events
 //! changes.rs       the paths that the node has touched, and which of them count (state.rs)
-//! uses.rs          notices that it uses a file after a loss
+//! logs.rs          notices that it reads a log after a loss
 //! processes.rs     separates its events from those of other programs
 //! mounts.rs        chooses one of these for each mount:
 //!   file_systems.rs, directories.rs, mount_marks.rs
@@ -13,11 +13,11 @@
 mod changes;
 mod directories;
 mod file_systems;
+mod logs;
 mod mount_marks;
 mod mounts;
 mod processes;
 mod state;
-mod uses;
 mod watcher;
 
 use crate::lock;
@@ -37,13 +37,6 @@ pub(crate) struct DataOutside {
     /// Or why nothing is watched.
     watching: Result<(Arc<Mutex<Watcher>>, Repeated), String>,
     is_start_synced: bool,
-}
-
-/// Why a loss may have missed data. Each text continues "the power failure" or "the wipe".
-#[derive(Default)]
-pub(crate) struct Doubts {
-    pub(crate) found: Option<String>,
-    pub(crate) unseen: Option<String>,
 }
 
 impl DataOutside {
@@ -89,15 +82,16 @@ impl DataOutside {
         self.with_events(|watcher| watcher.lose(true));
     }
 
-    pub(crate) fn doubts(&self) -> Doubts {
-        let found = self.with_events(|it| it.found()).flatten();
-        let unseen = self.with_events(|it| it.doubt.clone()).flatten();
-        let unseen = unseen.or_else(|| self.watching.as_ref().err().cloned()).map(|why| {
-            format!(
-                "may not have reached all its data: raftq could not follow its other files ({why})"
-            )
-        });
-        Doubts { found, unseen }
+    /// Why a loss may have missed data, if so. It continues "the power failure" or "the wipe".
+    pub(crate) fn doubt(&self) -> Option<String> {
+        self.with_events(|it| it.found()).flatten().or_else(|| {
+            let unseen = self.with_events(|it| it.doubt.clone()).flatten();
+            let why = unseen.or_else(|| self.watching.as_ref().err().cloned())?;
+            Some(format!(
+                "may not have reached all its data: raftq could not follow its other files \
+                 ({why}; the pattern `*` lists them all)"
+            ))
+        })
     }
 
     /// Does a job after the events so far.

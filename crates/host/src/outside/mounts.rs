@@ -12,6 +12,7 @@ use raftq_kernel::fanotify::handles::Event;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -47,8 +48,9 @@ pub(super) struct Mounts {
     has_names: BTreeMap<(u64, PathBuf), bool>,
     /// The mounts that have had a mark since the node's last start.
     marked: BTreeSet<u64>,
-    /// Why a mount with a mark may have data.
+    /// Why a mount with a mark may have data: of the load, and of the first start.
     changed: Option<String>,
+    changed_at_start: Option<String>,
     /// Why a mount is not watched.
     error: Option<String>,
 }
@@ -66,6 +68,7 @@ impl Mounts {
             has_names: BTreeMap::new(),
             marked: BTreeSet::new(),
             changed: None,
+            changed_at_start: None,
             error: None,
         })
     }
@@ -117,9 +120,9 @@ impl Mounts {
         Ok(())
     }
 
-    /// Changes of the node's start do not count, and may have ended a mark.
+    /// A change may have ended a mark.
     pub(super) fn begin_load(&mut self) {
-        self.changed = None;
+        self.changed_at_start = self.changed_at_start.take().or(self.changed.take());
         self.marks.forget_except(&BTreeSet::new());
     }
 
@@ -127,7 +130,8 @@ impl Mounts {
     pub(super) fn note(&mut self, group: &Fanotify, file: &File) -> io::Result<()> {
         let path = fs::read_link(path_of(file))?.to_string_lossy().into_owned();
         let path = Path::new(path.trim_end_matches(REMOVED).trim_end());
-        if leave_if_remote(group, file)? || !self.not_data.has(path) {
+        if leave_if_remote(group, file)? || !self.not_data.has(path) && file.metadata()?.nlink() > 0
+        {
             let place = "in a place that cannot be watched closely, such as NFS or FUSE";
             self.changed.get_or_insert(format!("it has changed {} {place}", quoted_path(path)));
         }
@@ -159,8 +163,10 @@ impl Mounts {
         Ok(paths)
     }
 
-    pub(super) fn error(&self) -> Option<String> {
-        self.error.clone().or_else(|| self.changed.clone()).or_else(|| self.marks.error())
+    /// Why a loss may miss data. `with_start` says whether that of the first start counts.
+    pub(super) fn doubt(&self, with_start: bool) -> Option<String> {
+        let at_start = self.changed_at_start.as_ref().filter(|_| with_start);
+        self.error.as_ref().or(self.changed.as_ref()).or(at_start).cloned().or(self.marks.error())
     }
 
     fn watch_names(&mut self, mount: &Mount) -> bool {

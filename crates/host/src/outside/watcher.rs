@@ -1,11 +1,11 @@
 //! Passes the events of one node's files to its changes.
 
 use super::changes::Changes;
+use super::logs::{Logs, READS};
 use super::mount_marks;
 use super::mounts::Mounts;
 use super::processes::Processes;
-use super::uses::Uses;
-use nix::sys::fanotify::{Fanotify, MaskFlags};
+use nix::sys::fanotify::Fanotify;
 use raftq_common::not_data::NotData;
 use raftq_common::text::quoted_paths;
 use raftq_kernel::fanotify::descriptors::{self, Event};
@@ -19,8 +19,8 @@ pub(super) struct Watcher {
     mounts: Mounts,
     processes: Processes,
     changes: Changes,
-    uses: Uses,
-    /// For `uses` and the marks of mounts. Made when needed, since a user may have only 128.
+    logs: Logs,
+    /// For `logs` and the marks of mounts. Made when needed, since a user may have only 128.
     group: Option<Arc<Fanotify>>,
     /// Where raftq keeps the node's output.
     outputs: BTreeSet<PathBuf>,
@@ -30,8 +30,8 @@ pub(super) struct Watcher {
     unseen: Option<String>,
     /// The same, but it has concerned a loss.
     pub(super) doubt: Option<String>,
-    /// The changed names that have outlasted a loss.
-    names: BTreeSet<PathBuf>,
+    /// The changes that have outlasted a loss, except for logs.
+    survivors: BTreeSet<PathBuf>,
 }
 
 impl Watcher {
@@ -41,20 +41,20 @@ impl Watcher {
             mounts,
             processes: Processes::default(),
             changes: Changes::default(),
-            uses: Uses::default(),
+            logs: Logs::default(),
             group: None,
             outputs: BTreeSet::new(),
             steps: 0,
             unseen: None,
             doubt: None,
-            names: BTreeSet::new(),
+            survivors: BTreeSet::new(),
         }
     }
 
     pub(super) fn start(&mut self, pids: &[u32], disk: Vec<u64>) -> io::Result<()> {
         let output = |pid| fs::read_link(format!("/proc/{pid}/fd/1")).ok();
         self.outputs.extend(pids.iter().filter_map(output));
-        self.processes = Processes::new(pids, self.uses.needs_mappings())?;
+        self.processes = Processes::new(pids, self.logs.are_watched())?;
         self.steps = 0;
         self.mounts.start(disk);
         self.search(false)
@@ -68,29 +68,24 @@ impl Watcher {
 
     pub(super) fn lose(&mut self, with_start: bool) {
         self.attempt(|it| {
-            let survivors = it.changes.lose(with_start)?;
-            it.names.extend(survivors.names);
-            let mut files = survivors.files.iter();
-            files.try_for_each(|path| it.uses.await_use(&*group(&mut it.group)?, path))
+            let survivors = it.changes.survivors(with_start)?;
+            it.survivors.extend(survivors.others);
+            let mut logs = survivors.logs.iter();
+            logs.try_for_each(|path| it.logs.watch(&*group(&mut it.group)?, path))
         });
-        let unseen = self.unseen.take().or_else(|| self.mounts.error());
+        let unseen = self.unseen.take().or_else(|| self.mounts.doubt(with_start));
         self.doubt = self.doubt.take().or(unseen);
     }
 
     pub(super) fn found(&self) -> Option<String> {
-        let used = self.changes.used();
-        let names = &(&self.names | &self.changes.kept_from_start()) - &used;
-        let kinds = [(used, "changed, and used again afterwards"), (names, "made or removed")];
-        let said = kinds.iter().filter_map(|(paths, what)| {
-            Some(format!("{}, which the node had {what}", quoted_paths(paths)?))
-        });
-        said.reduce(|a, b| format!("{a}, or {b}")).map(|all| format!("did not reach {all}"))
+        let paths = quoted_paths(&(&self.survivors | &self.logs.read))?;
+        Some(format!("did not reach {paths}, which the node had made, changed or removed"))
     }
 
-    /// After an error, a change or a use may have gone unnoticed.
+    /// After an error, a change or a read may have gone unnoticed.
     pub(super) fn attempt(&mut self, job: impl FnOnce(&mut Self) -> io::Result<()>) {
         if let Err(e) = job(self) {
-            let why = if self.uses.are_awaited() { &mut self.doubt } else { &mut self.unseen };
+            let why = if self.logs.are_watched() { &mut self.doubt } else { &mut self.unseen };
             why.get_or_insert(e.to_string());
         }
     }
@@ -111,10 +106,7 @@ impl Watcher {
         let (ended, group) = (self.processes.ended(), self.group.clone());
         let (of_names, of_files) = (self.mounts.take()?, group.as_deref().map(descriptors::take));
         self.attempt(|it| {
-            let mapped = it.processes.update()?;
-            it.uses
-                .mapped(&mapped)
-                .for_each(|path| it.changes.note_use(path, MaskFlags::FAN_ACCESS));
+            it.processes.update()?.iter().for_each(|file| it.logs.note_mapping(file));
             Ok(())
         });
         let mut known = BTreeMap::new();
@@ -139,9 +131,8 @@ impl Watcher {
     }
 
     fn note_file(&mut self, Event { mask, file, .. }: &Event) -> io::Result<()> {
-        if let Some(path) = self.uses.path_of(file) {
-            self.changes.note_use(path, *mask);
-            return Ok(());
+        if mask.intersects(READS) {
+            self.logs.note_read(file)?;
         }
         match &self.group {
             Some(group) if mask.intersects(mount_marks::CHANGES) => self.mounts.note(group, file),

@@ -17,6 +17,7 @@ fn group(flags: InitFlags) -> io::Result<Fanotify> {
     let files = EventFFlags::O_RDONLY | EventFFlags::O_NONBLOCK | EventFFlags::O_CLOEXEC;
     Fanotify::init(flags | always, files).map_err(|e| match e {
         Errno::EMFILE => io::Error::other("the sysctl `fs.fanotify.max_user_groups` is too low"),
+        Errno::EPERM => io::Error::other("fanotify needs root"),
         _ => io::Error::other(format!("fanotify: {e}")),
     })
 }

@@ -71,8 +71,7 @@ pub enum Request {
     WatchOutside(Watch),
     /// The node has ended, and its data directory is emptied.
     Wipe,
-    /// The response is a miss if data outside has outlasted a wipe. Its remark says why that is not
-    /// known. Either text continues "the wipe".
+    /// The response is a miss if data outside may have outlasted a wipe. It continues "the wipe".
     ReportWipes,
     /// The node has started.
     BeginLoad,
