@@ -3,8 +3,8 @@
 use std::path::Path;
 use wildmatch::WildMatch;
 
-/// What programs and their runtimes leave for the next start, or unpack at each one.
-const ALWAYS: &str = "*.pid pid *.lock *.lck lock LOCK *.so hsperfdata_* __pycache__/*";
+/// What programs and their runtimes write at each start. A lock file may be a marker, too.
+const ALWAYS: &str = "*.pid pid *.so hsperfdata_* __pycache__/*";
 
 /// The names of logs, also after they have rotated.
 const LOGS: [&str; 5] = ["*.log", "*.log.*", "*.log-*", "*.out", "*.err"];
@@ -38,6 +38,12 @@ impl NotData {
     #[must_use]
     pub fn has(&self, path: &Path) -> bool {
         self.matches(path) || self.has_all_below(path)
+    }
+
+    /// Whether every file is listed.
+    #[must_use]
+    pub fn has_all(&self) -> bool {
+        self.has_all_below("/".as_ref())
     }
 
     /// Whether everything below this directory is listed.
@@ -75,6 +81,6 @@ mod tests {
         for path in ["/a/my-app.conf", "/a/caches", "/a", "/srv", "/a/srv/a.tmp", "/"] {
             assert!(!listed.has(path.as_ref()), "{path}");
         }
-        assert!(["*", "/*", "/"].iter().all(|it| own().with([*it]).has_all_below("/".as_ref())));
+        assert!(["*", "/*", "/"].iter().all(|it| own().with([*it]).has_all()));
     }
 }

@@ -138,6 +138,11 @@ impl Fault {
         }
     }
 
+    /// Whether it starts a node without its data.
+    pub(super) const fn wipes(self) -> bool {
+        matches!(self, Self::Replace | Self::Learner)
+    }
+
     /// Whether it ends a process, also in a cluster that raftq did not start.
     pub(super) const fn ends_process(self) -> bool {
         matches!(

@@ -277,9 +277,11 @@ impl Space {
     }
 
     fn new(adapter: &Adapter, setups: Vec<Value>, can_upgrade: bool) -> Self {
+        let is_root = nix::unistd::geteuid().is_root();
         let is_possible = |fault: &Fault| match fault.needs() {
+            _ if fault.wipes() && !is_root && adapter.needs_root_for_wipes() => false,
             Needs::Nothing => *fault != Fault::KillAfterWrite || adapter.has_write(),
-            Needs::Root => nix::unistd::geteuid().is_root(),
+            Needs::Root => is_root,
             Needs::Calls(calls) => calls.iter().all(|call| adapter.offers(*call)),
             Needs::SecondRelease => can_upgrade,
         };

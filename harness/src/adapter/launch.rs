@@ -7,6 +7,7 @@ use crate::error::Context as _;
 use crate::process::PWD;
 use crate::system::Failure;
 use crate::{Error, Result};
+use raftq_common::not_data::NotData;
 use serde_json::{Value, json};
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -36,6 +37,12 @@ impl Adapter {
     #[must_use]
     pub fn with_wipes(self, has_wipes: bool) -> Self {
         Self { has_wipes, ..self }
+    }
+
+    /// Whether only root can see that a wipe has reached all data of a node.
+    #[must_use]
+    pub fn needs_root_for_wipes(&self) -> bool {
+        !self.is_shipped() && !NotData::new(self.not_data(), "/data".as_ref()).has_all()
     }
 
     pub(crate) const fn has_wipes(&self) -> bool {

@@ -54,8 +54,8 @@ pub enum NodeAction {
     BeginLoad,
     /// Sends [`Request::ReportDiskUse`], if it has a disk of its own.
     ReportDiskUse,
-    /// A miss if it may have had data outside its data directory at a wipe. The remark says why files there
-    /// may explain a violation. Either text continues the node's name.
+    /// A miss if it may have had data outside its data directory at a wipe. The remark says why
+    /// files there may explain a violation. Either text continues the node's name.
     ReportOtherFiles,
 }
 

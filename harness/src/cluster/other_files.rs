@@ -1,6 +1,6 @@
 //! A node's files outside its data directory, as `/proc` shows them when the load begins. They can
-//! make raftq do something else than a scenario says: a restart loses those in a `private_tmp` or in
-//! the copy of an `image`, and neither a wipe nor a new run removes the others.
+//! make raftq do something else than a scenario says: a restart loses those in a `private_tmp` or
+//! in the copy of an `image`, and neither a wipe nor a new run removes the others.
 
 use raftq_common::not_data::{NotData, is_named_like_log};
 use raftq_common::text::quoted_paths;

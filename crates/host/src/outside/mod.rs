@@ -43,7 +43,7 @@ impl DataOutside {
     /// Nothing, if the adapter lists all files.
     pub(crate) fn new(watch: &Watch, has_own_mounts: bool) -> Option<Self> {
         let not_data = NotData::new(&watch.not_data, &watch.data);
-        if not_data.has_all_below("/".as_ref()) {
+        if not_data.has_all() {
             return None;
         }
         let start = || {
