@@ -114,11 +114,11 @@ impl Helper {
     }
 
     /// Makes a process stop before its program runs, unless the program `stops_itself`. It runs
-    /// `with_disk` among the helper's mounts.
-    pub(crate) fn gate(&self, launch: Launch, with_disk: bool, stops_itself: bool) -> Launch {
+    /// among the helper's mounts if it `shares_mounts`.
+    pub(crate) fn gate(&self, launch: Launch, shares_mounts: bool, stops_itself: bool) -> Launch {
         let mut args: Vec<OsString> = ["host", "enter"].map(Into::into).into();
         args.extend((!stops_itself).then(|| "--stop".into()));
-        args.extend(with_disk.then(|| format!("--namespace=/proc/{}/ns/mnt", self.pid).into()));
+        args.extend(shares_mounts.then(|| format!("--namespace=/proc/{}/ns/mnt", self.pid).into()));
         args.extend(["--".into(), launch.program.into()].into_iter().chain(launch.args));
         Launch { program: raftq().into(), args, ..launch }
     }

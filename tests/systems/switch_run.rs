@@ -141,3 +141,23 @@ fn the_leader_is_cut_off_and_killed_on_request_and_the_run_records_it() {
     assert_eq!(ran.code, Some(2), "the user ended it: {}", ran.said());
     assert!(!socket.exists());
 }
+
+#[test]
+fn a_wipe_that_is_loaded_later_cannot_be_checked_for_data_elsewhere() {
+    let directory = Scratch::new("rqtest").expect("a directory");
+    let (file, adapter) = (directory.path().join("s.yaml"), directory.path().join("a.yaml"));
+    let own = include_str!("../../adapters/embedded/adapter.yaml").to_owned() + "# changed\n";
+    fs::write(&adapter, own).expect("a file");
+    fs::write(&file, SCENARIO.replace("embedded", &adapter.display().to_string())).expect("a file");
+    let mut run = Run::start(directory, &file, &[]);
+    run.await_word("attached to");
+    let socket = socket(&run, run.process.pid());
+    let wipe = "rules: [{ name: late, node: n1, do: wipe }]\n";
+    let (status, answer) = call(&socket, "PUT", "/v1/rules", Some(wipe));
+    assert_eq!(status, 200, "{answer}");
+    run.await_word("n1 wipe done");
+    run.process.signal(nix::sys::signal::Signal::SIGINT).expect("SIGINT");
+    let ran = run.ends();
+    assert_eq!(ran.code, Some(2), "{}", ran.said());
+    assert!(ran.said().contains("n1 had a wipe that may not have reached"), "{}", ran.said());
+}

@@ -69,15 +69,23 @@ impl Helper {
             Request::Thaw => return self.pause(false),
             Request::Sync => self.disk()?.sync().context(|| "syncing its disk".into())?,
             Request::WatchOutside(watch) => {
-                self.outside = DataOutside::new(&watch, self.disk.is_some());
+                let outside = self.outside.insert(DataOutside::new(&watch, self.disk.is_some()));
+                return Ok(outside.unwatched().map_or(Observed::DONE, Observed::Missed));
             }
             Request::BeginLoad => self.outside.iter().for_each(DataOutside::begin_load),
             Request::Wipe => self.outside.iter().for_each(DataOutside::wipe),
-            Request::ReportWipes => return Ok(self.unless_outside(Observed::DONE)),
+            Request::ReportWipes => {
+                let unwatched = self.outside.as_ref().and_then(DataOutside::unwatched);
+                return Ok(self.unless_outside(Observed::Done(unwatched)));
+            }
             Request::ReportDiskUse => {
                 let used = self.disk()?.report_use();
                 let has_lost_power = std::mem::take(&mut self.has_lost_power);
-                return Ok(if has_lost_power { self.unless_outside(used) } else { used });
+                if !has_lost_power {
+                    return Ok(used);
+                }
+                let unwatched = self.outside.as_ref().and_then(DataOutside::unwatched);
+                return Ok(self.unless_outside(unwatched.map_or(used, Observed::Missed)));
             }
         }
         Ok(Observed::DONE)

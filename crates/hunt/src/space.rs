@@ -278,8 +278,12 @@ impl Space {
 
     fn new(adapter: &Adapter, setups: Vec<Value>, can_upgrade: bool) -> Self {
         let is_root = nix::unistd::geteuid().is_root();
+        let args: Option<Vec<String>> =
+            serde_json::from_value(setups[0]["cluster"]["args"].clone()).ok();
+        let can_judge_wipes =
+            is_root || adapter.clone().with_extra(&args.unwrap_or_default()).keeps_data_inside();
         let is_possible = |fault: &Fault| match fault.needs() {
-            _ if fault.wipes() && !is_root && adapter.needs_root_for_wipes() => false,
+            _ if fault.wipes() && !can_judge_wipes => false,
             Needs::Nothing => *fault != Fault::KillAfterWrite || adapter.has_write(),
             Needs::Root => is_root,
             Needs::Calls(calls) => calls.iter().all(|call| adapter.offers(*call)),

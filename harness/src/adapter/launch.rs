@@ -2,12 +2,11 @@
 
 use super::file::NodeCommand;
 use super::image::Image;
-use super::{Adapter, Joining, NodePlace, about, cluster_fields, find};
+use super::{Adapter, Joining, NodePlace, about, cluster_fields};
 use crate::error::Context as _;
 use crate::process::PWD;
 use crate::system::Failure;
 use crate::{Error, Result};
-use raftq_common::not_data::NotData;
 use serde_json::{Value, json};
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -28,44 +27,11 @@ pub struct NodeLaunch {
 }
 
 impl Adapter {
-    /// The patterns of `node.not_data`.
-    pub(crate) fn not_data(&self) -> &[String] {
-        &self.inner.file.node.not_data
-    }
-
-    /// Sets whether the scenario may wipe a node, also by adding it again.
-    #[must_use]
-    pub fn with_wipes(self, has_wipes: bool) -> Self {
-        Self { has_wipes, ..self }
-    }
-
-    /// Whether only root can see that a wipe has reached all data of a node.
-    #[must_use]
-    pub fn needs_root_for_wipes(&self) -> bool {
-        !self.is_shipped() && !NotData::new(self.not_data(), "/data".as_ref()).has_all()
-    }
-
-    pub(crate) const fn has_wipes(&self) -> bool {
-        self.has_wipes
-    }
-
-    pub(crate) const fn has_extra_args(&self) -> bool {
-        !self.extra.is_empty()
-    }
-
-    /// Whether its file is one of this release.
-    pub(crate) fn is_shipped(&self) -> bool {
-        find::is_shipped(&self.inner.source.text)
-    }
-
-    /// The directories that are new at each start of a node, though they usually last. Each has its
-    /// path from the node's root, as `raftq host node` mounts it, and the node's own name for it.
-    pub(crate) fn fresh_directories(&self) -> &'static [(&'static str, &'static str)] {
-        match &self.inner.file.node {
-            node if node.image.is_some() => &[("../upper", "/"), ("dev/shm", "/dev/shm")],
-            node if node.private_tmp => &[("tmp", "/tmp")],
-            _ => &[],
-        }
+    /// The working directory of commands and drivers: that of the nodes, unless the adapter chooses
+    /// theirs by `PWD`.
+    pub(super) fn directory(&self) -> Option<PathBuf> {
+        let workdir = self.workdir.as_ref().filter(|_| !self.inner.file.node.env.contains_key(PWD));
+        workdir.map(|workdir| workdir.path().to_owned())
     }
 
     /// Returns what to start for node `i`.

@@ -17,7 +17,7 @@
 //! get       downloads binaries; package: where from
 //! image     the container image that nodes are started from
 //! layout    where nodes can run; ports: one of their ports
-//! launch    the command line of a node
+//! launch    the command line of a node; data_places: where it keeps its data
 //! steps     requests after the start of a node, and the values that they keep
 //! secret    passwords and tokens, from the environment or a file, which are never shown
 //! log       the output of programs that may print secrets
@@ -46,6 +46,7 @@ mod build;
 mod cache;
 mod check;
 mod connect;
+mod data_places;
 mod down;
 mod file;
 mod find;
@@ -84,7 +85,6 @@ mod variant;
 mod workdir;
 
 use crate::error::Context as _;
-use crate::process::PWD;
 use crate::system::{Extra, Failure, Isolation, NodeStatus, Operation, Promise, Session};
 use crate::{Error, Result};
 use file::AdapterFile;
@@ -104,6 +104,7 @@ use workdir::WorkDir;
 pub use admin::{Admin, Joining, Subject};
 pub use check::schema;
 pub use connect::{Settings, find_names_by};
+pub(crate) use data_places::FreshPlace;
 pub(crate) use find::raftq;
 pub use find::{in_full, of_scenario, shipped, variants_of};
 pub use launch::NodeLaunch;
@@ -416,13 +417,6 @@ impl Adapter {
         let keep_in = self.inner.file.secrets.is_empty().then(|| keep_in.to_owned());
         self.workdir = Some(Arc::new(WorkDir::new(&own, keep_in)?));
         Ok(self)
-    }
-
-    /// The working directory of commands and drivers: that of the nodes, unless the adapter chooses
-    /// theirs by `PWD`.
-    fn directory(&self) -> Option<PathBuf> {
-        let workdir = self.workdir.as_ref().filter(|_| !self.inner.file.node.env.contains_key(PWD));
-        workdir.map(|workdir| workdir.path().to_owned())
     }
 
     /// The adapter's name, with the chosen variants.

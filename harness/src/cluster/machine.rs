@@ -1,7 +1,8 @@
 //! The machine that a node runs on: its processes and its data.
 
+use super::fresh_directories::FreshDirectories;
 use super::log_files;
-use super::other_files::OtherFiles;
+use super::open_files::OpenFiles;
 use crate::Result;
 use crate::adapter::{Adapter, Joining, NodePlace, Program, raftq};
 use crate::error::Context;
@@ -26,6 +27,10 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// How long a node may take to end after SIGTERM.
 const STOP_MAX: Duration = Duration::from_secs(10);
+
+/// It continues "the wipe".
+const NOT_PLANNED: &str = "may not have reached all its data: raftq follows a node's other files \
+    only if the scenario has such a rule from the start, for example with `at: switch`";
 
 /// All that can be done to a node, on any host, whether or not raftq has started it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -95,20 +100,25 @@ pub struct LocalNode {
     /// Started for its disk, or for the first fault of its host.
     helper: Option<Helper>,
     is_formatted: bool,
-    /// Whether its helper looks for data outside its data directory.
-    is_watched: bool,
+    watching: Watching,
     /// Earlier files are not of this run.
     created: SystemTime,
-    other_files: Option<OtherFiles>,
-    /// What has happened to it since the load began.
-    since_load: SinceLoad,
+    open_files: Option<OpenFiles>,
+    fresh: Option<FreshDirectories>,
+    /// What a restart has lost of those.
+    lost: Option<String>,
+    has_run: bool,
+    is_wiped: bool,
     pub(super) holds: Holds,
 }
 
-#[derive(Debug, Default)]
-struct SinceLoad {
-    is_restarted: bool,
-    is_wiped: bool,
+/// Whether a node's helper looks for data outside its data directory.
+#[derive(Debug, PartialEq, Eq)]
+enum Watching {
+    NotAsked,
+    /// The node runs among the helper's mounts.
+    Active,
+    Failed,
 }
 
 impl LocalNode {
@@ -124,12 +134,15 @@ impl LocalNode {
             exit: None,
             helper: None,
             is_formatted: false,
-            is_watched: false,
+            watching: Watching::NotAsked,
             // The times of files lag behind the clock.
             created: UNIX_EPOCH + Duration::from(since_1970() + now_ns())
                 - Duration::from_millis(50),
-            other_files: None,
-            since_load: SinceLoad::default(),
+            open_files: None,
+            fresh: None,
+            lost: None,
+            has_run: false,
+            is_wiped: false,
             holds: Holds::default(),
         }
     }
@@ -182,8 +195,9 @@ impl LocalNode {
         let launch = self.adapter.launch(&self.places, self.node, joining)?;
         self.write(launch.files).and_then(|()| self.watch()).context(|| name.clone())?;
         let (mut program, mut args) = (launch.program, launch.args);
-        // The helper has to see the launcher's mounts before the node writes to them.
-        let launcher_stops = self.is_watched && !launch.launcher.is_empty();
+        let (is_watched, fresh) = (self.watching == Watching::Active, self.adapter.fresh_places());
+        // The launcher's mounts have to be seen before the node writes to them.
+        let launcher_stops = (is_watched || !fresh.is_empty()) && !launch.launcher.is_empty();
         if !launch.launcher.is_empty() {
             let own = ["host", "node"].into_iter().chain(launcher_stops.then_some("--stop"));
             let own = own.chain(launch.launcher.iter().map(String::as_str));
@@ -200,57 +214,80 @@ impl LocalNode {
             stderr: self.output.clone(),
             ended_by: Signal::SIGKILL,
         };
-        self.exit = None;
-        self.since_load.is_restarted |= self.other_files.is_some();
-        let Some(helper) = &mut self.helper else {
-            return ProcessTree::spawn(launch).map(|family| self.family = Some(family));
-        };
-        let family = ProcessTree::spawn(helper.gate(launch, self.is_formatted, launcher_stops))?;
+        (self.exit, self.has_run) = (None, true);
+        let earlier = self.fresh.take();
+        self.lost = self.lost.take().or_else(|| earlier?.stored());
+        let family = ProcessTree::spawn(match &self.helper {
+            Some(helper) => helper.gate(launch, self.is_formatted || is_watched, launcher_stops),
+            None => launch,
+        })?;
+        if self.helper.is_none() && !launcher_stops {
+            self.family = Some(family);
+            return Ok(());
+        }
         family.await_stop()?;
-        helper.ask(&Request::Adopt(family.pids()))?;
+        let pids = family.pids();
+        self.fresh = pids.first().map(|pid| FreshDirectories::of(*pid, fresh, self.not_data()));
+        if let Some(helper) = &mut self.helper {
+            helper.ask(&Request::Adopt(pids))?;
+        }
         self.family.insert(family).resume().map(drop)
     }
 
-    /// Lets the helper look for data that a power failure or a wipe would miss. The shipped systems
-    /// keep their files open, which is enough to see what a wipe leaves.
+    fn not_data(&self) -> NotData {
+        NotData::new(self.adapter.not_data(), &self.places[self.node].data)
+    }
+
+    /// Lets the helper look for data that a power failure or a wipe would miss.
     fn watch(&mut self) -> Result<()> {
-        let (plan, is_shipped) = (self.adapter.disk(), self.adapter.is_shipped());
-        if !self.is_watched && (plan.is_some() || self.adapter.has_wipes() && !is_shipped) {
-            self.ask(&Request::WatchOutside(Watch {
+        let plan = self.adapter.disk();
+        let may_lose = plan.is_some() || self.adapter.has_wipes();
+        if self.watching == Watching::NotAsked && may_lose && !self.not_data().has_all() {
+            let observed = self.ask(&Request::WatchOutside(Watch {
                 data: self.places[self.node].data.clone(),
                 not_data: self.adapter.not_data().to_vec(),
-                is_shipped: is_shipped && !self.adapter.has_extra_args(),
+                is_known_inside: self.adapter.keeps_data_inside(),
                 is_start_synced: plan.is_some_and(|plan| plan.sync_after_start),
             }))?;
-            self.is_watched = true;
+            let has_failed = matches!(observed, Observed::Missed(_));
+            self.watching = if has_failed { Watching::Failed } else { Watching::Active };
         }
         Ok(())
     }
 
     fn begin_load(&mut self) -> Result<()> {
-        if self.other_files.is_none() && self.family.is_some() {
-            let not_data = NotData::new(self.adapter.not_data(), &self.places[self.node].data);
-            let fresh = self.adapter.fresh_directories();
-            self.other_files = Some(OtherFiles::of(&self.pids(), fresh, &not_data, self.created));
+        if self.open_files.is_none() && self.family.is_some() {
+            self.open_files = Some(OpenFiles::of(&self.pids(), self.not_data(), self.created));
         }
-        if self.is_watched { self.ask(&Request::BeginLoad).map(drop) } else { Ok(()) }
+        if self.watching == Watching::Active {
+            self.ask(&Request::BeginLoad)?;
+        }
+        Ok(())
+    }
+
+    /// Why a wipe may have left data, if so. It continues "the wipe".
+    fn doubt_of_wipe(&mut self) -> Result<Option<String>> {
+        let observed = match self.watching {
+            Watching::NotAsked => Observed::Done(Some(NOT_PLANNED.into())),
+            _ => self.ask(&Request::ReportWipes)?,
+        };
+        let open = self.open_files.as_ref().and_then(OpenFiles::kept);
+        let open = open.map(|paths| format!("did not reach {paths}"));
+        Ok(match observed {
+            Observed::Missed(what) => Some(what),
+            other => open.or(other.remark().filter(|_| !self.adapter.keeps_data_inside())),
+        })
     }
 
     fn report_other_files(&mut self) -> Result<Observed> {
-        let SinceLoad { is_restarted, is_wiped } = self.since_load;
-        let seen = if is_wiped && self.is_watched {
-            self.ask(&Request::ReportWipes)?
-        } else {
-            Observed::DONE
-        };
-        let Some(files) = &self.other_files else { return Ok(Observed::DONE) };
-        let kept = files.kept().filter(|_| is_wiped).map(|it| format!("did not reach {it}"));
-        let seen = if let Observed::Missed(what) = seen { Some(what) } else { None };
-        if let Some(what) = seen.or(kept) {
+        if self.is_wiped
+            && let Some(what) = self.doubt_of_wipe()?
+        {
             return Ok(Observed::Missed(format!("had a wipe that {what}")));
         }
-        let older = files.older().map(|it| format!("has started with {it} from before this run"));
-        let lost = is_restarted.then(|| files.fresh()).flatten().map(|it| {
+        let older = self.open_files.as_ref().and_then(OpenFiles::older);
+        let older = older.map(|it| format!("has started with {it} from before this run"));
+        let lost = self.lost.as_ref().map(|it| {
             format!("lost {it} at a restart, like all files in its `private_tmp` or `image`")
         });
         Ok(Observed::Done(older.or(lost)))
@@ -294,8 +331,11 @@ impl LocalNode {
 
     fn wipe(&mut self) -> Result<()> {
         self.keep_log_files();
-        self.since_load.is_wiped = true;
-        if self.is_watched {
+        // `add` also wipes a node that has never run.
+        self.is_wiped |= self.has_run;
+        // A new machine has none of these, either.
+        self.fresh = None;
+        if self.watching == Watching::Active {
             self.ask(&Request::Wipe)?;
         }
         let NodePlace { name, data, .. } = &self.places[self.node];

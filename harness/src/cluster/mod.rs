@@ -14,25 +14,27 @@
 //! start_errors    explains why a cluster has not come up
 //! listening       the ports at which a node listens
 //! panics          the panic in its log that ended it; log_files: its logs among its data
-//! stored          where the nodes keep their data; other_files: outside their data directories
+//! data_reports    asks the nodes where they have kept their data
+//! open_files      a node's files outside its data directory; fresh_directories: what restarts lose
 //! members         adds, removes and replaces members; leadership and snapshots
 //! ```
 
 mod adapter_check;
+mod data_reports;
 mod exit_monitor;
 mod exits;
 mod expected_exits;
+mod fresh_directories;
 mod listening;
 mod log_files;
 mod machine;
 mod members;
 mod node;
-mod other_files;
+mod open_files;
 mod panics;
 mod place;
 mod roles;
 mod start_errors;
-mod stored;
 
 use crate::adapter::{Adapter, NodePlace, Program};
 use crate::clock::{Deadline, interrupted, now, wait_for};

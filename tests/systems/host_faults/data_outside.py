@@ -1,4 +1,4 @@
-"""A node of `data_outside.rs`, with a file outside its disk.
+"""A node of `data_outside_generated.rs`, with a file outside its disk.
 
 node SETUP PROGRAM...  rewrites its settings, starts a server for orders, and becomes PROGRAM
 tell ORDER...          lets that server do something with the file
@@ -68,6 +68,8 @@ def make_name(order, new):
         new.with_name("logs").joinpath(new.name).touch()
     elif order == "touch_in_shm":
         Path("/dev/shm", new.name).touch()
+    elif order == "remove_given":
+        new.with_name("given").unlink()
     elif order == "rotate_log":
         new.with_suffix(".log.1").touch()
         new.symlink_to(new.with_suffix(".log.1"))
@@ -97,6 +99,13 @@ def obey_in_child(*arguments):
         raise OSError("the child has failed")
 
 
+def make_usual_files(path, line):
+    if not path.exists():
+        path.write_bytes(line)
+    path.with_name("started").touch()
+    path.with_name("logs").joinpath("of", "start").mkdir(parents=True, exist_ok=True)
+
+
 def serve(setup, ready):
     if setup["unshares"] and ctypes.CDLL(None).unshare(CLONE_NEWNS) != 0:
         raise OSError("unshare")
@@ -104,10 +113,10 @@ def serve(setup, ready):
         os.setgid(NOBODY)
         os.setuid(NOBODY)
     path, line = Path(setup["file"]), b"a line\n"
-    if not path.exists():
-        path.write_bytes(line)
-    path.with_name("started").touch()
-    path.with_name("logs").joinpath("of", "start").mkdir(parents=True, exist_ok=True)
+    if setup["at_start"] is None:
+        make_usual_files(path, line)
+    for order in setup["at_start"] or []:
+        obey(order, path, line)
     server = socket.socket(socket.AF_UNIX)
     server.bind(ADDRESS)
     server.listen()

@@ -1,6 +1,7 @@
 //! Faults of hosts in experiments, and on a cluster that raftq did not start.
 
 mod data_outside;
+mod data_outside_generated;
 mod generated_disks;
 mod jvm;
 

@@ -1,7 +1,7 @@
 //! Watches each directory of a mount whose file system cannot be watched as a whole, such as the
 //! overlay of a container.
 
-use super::state::is_gone;
+use super::path_state::is_gone;
 use nix::sys::fanotify::MaskFlags;
 use raftq_common::mounts;
 use raftq_common::not_data::NotData;

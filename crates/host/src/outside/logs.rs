@@ -1,6 +1,6 @@
 //! Notices that a node reads or maps a log which has outlasted a power failure or a wipe.
 
-use super::state::open;
+use super::path_state::open;
 use crate::disk::REMOVED;
 use nix::sys::fanotify::{Fanotify, MarkFlags, MaskFlags};
 use raftq_common::text::quoted_path;

@@ -3,26 +3,27 @@
 //!
 //! ```text
 //! watcher.rs       collects the events
-//! changes.rs       the paths that the node has touched, and which of them count (state.rs)
+//! changed_paths.rs the paths that the node has touched, and which of them count (path_state.rs)
 //! logs.rs          notices that it reads a log after a loss
 //! processes.rs     separates its events from those of other programs
 //! mounts.rs        chooses one of these for each mount:
 //!   file_systems.rs, directories.rs, mount_marks.rs
 //! ```
 
-mod changes;
+mod changed_paths;
 mod directories;
 mod file_systems;
 mod logs;
 mod mount_marks;
 mod mounts;
+mod path_state;
 mod processes;
-mod state;
 mod watcher;
 
 use crate::lock;
 use crate::repeated::Repeated;
 use mounts::Mounts;
+use nix::sched::{CloneFlags, unshare};
 use raftq_common::not_data::NotData;
 use raftq_core::rules::host_faults::Watch;
 use std::io;
@@ -40,14 +41,15 @@ pub(crate) struct DataOutside {
 }
 
 impl DataOutside {
-    /// Nothing, if the adapter lists all files.
-    pub(crate) fn new(watch: &Watch, has_own_mounts: bool) -> Option<Self> {
+    /// Moves this process into a new mount namespace, unless it `has_own_mounts`.
+    pub(crate) fn new(watch: &Watch, has_own_mounts: bool) -> Self {
         let not_data = NotData::new(&watch.not_data, &watch.data);
-        if not_data.has_all() {
-            return None;
-        }
         let start = || {
-            let mounts = Mounts::new(not_data.clone(), watch.is_shipped, has_own_mounts)?;
+            let mounts = Mounts::new(not_data.clone(), watch.is_known_inside)?;
+            // Mounts still propagate to the host and back.
+            if !has_own_mounts {
+                unshare(CloneFlags::CLONE_NEWNS)?;
+            }
             let watcher = Arc::new(Mutex::new(Watcher::new(not_data, mounts)));
             let shared = Arc::clone(&watcher);
             let step = move || {
@@ -57,7 +59,7 @@ impl DataOutside {
             io::Result::Ok((watcher, Repeated::start(STEP, step).map_err(io::Error::other)?))
         };
         let watching = start().map_err(|e| e.to_string());
-        Some(Self { watching, is_start_synced: watch.is_start_synced })
+        Self { watching, is_start_synced: watch.is_start_synced }
     }
 
     /// These processes are about to run the node's program, with a disk on these devices.
@@ -84,14 +86,12 @@ impl DataOutside {
 
     /// Why a loss may have missed data, if so. It continues "the power failure" or "the wipe".
     pub(crate) fn doubt(&self) -> Option<String> {
-        self.with_events(|it| it.found()).flatten().or_else(|| {
-            let unseen = self.with_events(|it| it.doubt.clone()).flatten();
-            let why = unseen.or_else(|| self.watching.as_ref().err().cloned())?;
-            Some(format!(
-                "may not have reached all its data: raftq could not follow its other files \
-                 ({why}; the pattern `*` lists them all)"
-            ))
-        })
+        self.with_events(|it| it.found().or_else(|| it.doubt.as_deref().map(not_followed)))?
+    }
+
+    /// The same, if the node cannot be watched at all.
+    pub(crate) fn unwatched(&self) -> Option<String> {
+        self.watching.as_ref().err().map(|why| not_followed(why))
     }
 
     /// Does a job after the events so far.
@@ -100,4 +100,11 @@ impl DataOutside {
         watcher.attempt(Watcher::collect);
         Some(job(&mut watcher))
     }
+}
+
+fn not_followed(why: &str) -> String {
+    format!(
+        "may not have reached all its data: raftq could not follow its other files ({why}; the \
+         pattern `*` lists them all)"
+    )
 }

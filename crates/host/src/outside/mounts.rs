@@ -1,4 +1,5 @@
-//! Watches each mount of a node in the best way that its file system allows.
+//! Watches each mount of a node in the best way that its file system allows. Only the node and its
+//! helper use these mounts: a mark on one of the host would hold the files of other programs.
 
 use super::directories::Directories;
 use super::file_systems::FileSystems;
@@ -17,12 +18,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// The file systems that store no files.
-const OF_KERNEL: &str = "autofs binfmt_misc bpf cgroup cgroup2 configfs debugfs devpts devtmpfs \
+const OF_KERNEL: &str = "autofs binfmt_misc bpf cgroup cgroup2 configfs debugfs devpts \
     efivarfs fusectl hugetlbfs mqueue nfsd nsfs proc pstore rpc_pipefs securityfs selinuxfs sysfs \
     tracefs";
 
-/// These pass each change of a name to a server before they return, so a node's power failure loses
-/// none. Any call may block.
+/// A server keeps their names, so neither a power failure nor a new disk of a real node would lose
+/// one. Any call may block.
 const SERVED: &str = "9p afs beegfs ceph cifs fakeowner fuse fuseblk gpfs lustre nfs nfs4 smb3 \
     vboxsf virtiofs";
 
@@ -34,11 +35,8 @@ const OF_CONTAINERS: [&str; 2] = ["merged", "rootfs"];
 
 pub(super) struct Mounts {
     not_data: NotData,
-    /// Whether the node is known to keep no data in names outside its disk.
-    is_shipped: bool,
-    /// Whether only the node uses these mounts. A mark on a mount of the host would hold the files
-    /// of other programs.
-    are_private: bool,
+    /// Whether the node is known to keep no data in names outside its data directory.
+    is_known_inside: bool,
     /// The devices of the disk and of its layer.
     disk: Vec<u64>,
     file_systems: FileSystems,
@@ -56,11 +54,10 @@ pub(super) struct Mounts {
 }
 
 impl Mounts {
-    pub(super) fn new(not_data: NotData, is_shipped: bool, are_private: bool) -> io::Result<Self> {
+    pub(super) fn new(not_data: NotData, is_known_inside: bool) -> io::Result<Self> {
         Ok(Self {
             not_data,
-            is_shipped,
-            are_private,
+            is_known_inside,
             disk: Vec::new(),
             file_systems: FileSystems::new()?,
             directories: Vec::new(),
@@ -100,14 +97,16 @@ impl Mounts {
         }
         let latest = mounts::own();
         own.extend(latest.iter().cloned());
-        for mount in self.with_files(latest) {
+        let mut latest = self.with_files(latest);
+        latest.sort_by_key(|mount| mount.kind == "overlay");
+        for mount in latest {
             let key = (mount.device, mount.at.clone());
             if !self.has_names.contains_key(&key) {
                 let has_names = self.watch_names(&mount);
                 self.has_names.insert(key, has_names);
             }
         }
-        of_node.retain(|(_, mount)| self.needs_mark(mount, &own) && self.are_private);
+        of_node.retain(|(_, mount)| self.needs_mark(mount, &own));
         for (_, mount) in &of_node {
             if self.marked.insert(mount.id) && is_late && own.iter().all(|it| it.id != mount.id) {
                 self.changed
@@ -170,26 +169,41 @@ impl Mounts {
     }
 
     fn watch_names(&mut self, mount: &Mount) -> bool {
-        let is_of_container = mount.kind == "overlay"
-            && mount.at.iter().any(|name| OF_CONTAINERS.iter().any(|it| name == *it));
-        if is_of_container || is_any(mount, SERVED) || !mount.at.is_dir() {
+        if is_any(mount, SERVED) || !mount.at.is_dir() || self.is_container_on_watch(mount) {
             return false;
         }
-        let is_watched = self.file_systems.watch(mount).is_ok();
-        if is_watched || self.is_shipped {
-            return is_watched;
+        if self.file_systems.watch(mount).is_ok() {
+            return true;
         }
         match Directories::below(&mount.at, &self.not_data) {
-            Ok(directories) => self.directories.push(directories),
+            Ok(directories) => {
+                self.directories.push(directories);
+                return true;
+            }
+            Err(_) if self.is_known_inside => {}
             Err(e) => {
                 let (at, kind) = (quoted_path(&mount.at), &mount.kind);
                 self.error.get_or_insert(format!("the {kind} at {at} cannot be watched: {e}"));
             }
         }
-        self.error.is_none()
+        false
+    }
+
+    /// Whether this is the root of a container, and the names that change in it have events in its
+    /// upper directory. A host may have too many of them to watch their directories.
+    fn is_container_on_watch(&self, mount: &Mount) -> bool {
+        let is_of_container =
+            mount.at.iter().any(|name| OF_CONTAINERS.iter().any(|it| name == *it));
+        let upper = mount.options.iter().find_map(|it| it.strip_prefix("upperdir="));
+        let upper = upper.map(Path::new).filter(|it| it.is_absolute());
+        is_of_container && upper.is_some_and(|it| self.file_systems.has(it))
     }
 
     fn needs_mark(&mut self, mount: &Mount, own: &[Mount]) -> bool {
+        // An event would open a device.
+        if mount.kind == "devtmpfs" || mount.at == Path::new("/dev") {
+            return false;
+        }
         if let Some(has_names) = self.has_names.get(&(mount.device, mount.at.clone())) {
             return !has_names;
         }
@@ -207,9 +221,7 @@ impl Mounts {
     fn with_files(&self, all: Vec<Mount>) -> Vec<Mount> {
         let top: BTreeMap<_, _> = all.into_iter().map(|it| (it.at.clone(), it)).collect();
         let has_files = |mount: &Mount| {
-            // An event would open a device.
             mount.is_writable
-                && mount.at != Path::new("/dev")
                 && !is_any(mount, OF_KERNEL)
                 && !self.disk.contains(&mount.device)
                 && !self.not_data.has_all_below(&mount.at)

@@ -1,6 +1,6 @@
 //! Passes the events of one node's files to its changes.
 
-use super::changes::Changes;
+use super::changed_paths::ChangedPaths;
 use super::logs::{Logs, READS};
 use super::mount_marks;
 use super::mounts::Mounts;
@@ -18,7 +18,7 @@ pub(super) struct Watcher {
     not_data: NotData,
     mounts: Mounts,
     processes: Processes,
-    changes: Changes,
+    changes: ChangedPaths,
     logs: Logs,
     /// For `logs` and the marks of mounts. Made when needed, since a user may have only 128.
     group: Option<Arc<Fanotify>>,
@@ -40,7 +40,7 @@ impl Watcher {
             not_data,
             mounts,
             processes: Processes::default(),
-            changes: Changes::default(),
+            changes: ChangedPaths::default(),
             logs: Logs::default(),
             group: None,
             outputs: BTreeSet::new(),

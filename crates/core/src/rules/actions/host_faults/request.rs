@@ -33,8 +33,8 @@ pub struct Watch {
     pub data: PathBuf,
     /// The patterns of other files, which have no data.
     pub not_data: Vec<String>,
-    /// Whether it is started as a shipped adapter says, and so has no data in other names.
-    pub is_shipped: bool,
+    /// Whether it is known to keep all data there, so that a mount may stay without a full watch.
+    pub is_known_inside: bool,
     /// Whether its disk is synced after its first start.
     pub is_start_synced: bool,
 }
@@ -67,11 +67,13 @@ pub enum Request {
     Thaw,
     /// Write all that is on the disk through, as `sync` does.
     Sync,
-    /// Look for data outside the data directory, from the node's next start on.
+    /// Look for data outside the data directory, from the node's next start on. Unless the response
+    /// is a miss, the node has to run among the helper's mounts.
     WatchOutside(Watch),
     /// The node has ended, and its data directory is emptied.
     Wipe,
-    /// The response is a miss if data outside may have outlasted a wipe. It continues "the wipe".
+    /// The response is a miss if data outside may have outlasted a wipe. It has a remark if the
+    /// node could not be watched. Either text continues "the wipe".
     ReportWipes,
     /// The node has started.
     BeginLoad,

@@ -3,7 +3,7 @@
 //! No event shows that a name is looked up, or a size is read. So each change counts, even if it
 //! looks like settings or a cache. Only a log is excused, as long as the node does not read it.
 
-use super::state::{Entry, checksum};
+use super::path_state::{Entry, checksum};
 use nix::sys::fanotify::MaskFlags;
 use raftq_common::not_data::is_named_like_log;
 use raftq_common::text::quoted_path;
@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 const PATHS_MAX: usize = 32_768;
 
 #[derive(Default)]
-pub(super) struct Changes(BTreeMap<PathBuf, Touched>);
+pub(super) struct ChangedPaths(BTreeMap<PathBuf, Touched>);
 
 #[derive(Default)]
 struct Touched {
@@ -33,7 +33,7 @@ pub(super) struct Survivors {
     pub(super) others: Vec<PathBuf>,
 }
 
-impl Changes {
+impl ChangedPaths {
     /// The first event of a path shows what it has been before.
     pub(super) fn note(&mut self, path: PathBuf, mask: MaskFlags) -> io::Result<()> {
         // It is a file without a name, or its removal has another event.

@@ -4,7 +4,7 @@ use rustix::fs::{OFlags, lgetxattr, llistxattr};
 use std::fs::{self, File};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io::{self, ErrorKind, Read};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::os::unix::fs::{FileTypeExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 /// The contents of a larger file stay unknown.
@@ -16,7 +16,7 @@ const ATTRIBUTE_MAX: usize = 64 << 10;
 /// What a program can learn of a path without opening it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Entry {
-    /// A socket or a pipe counts as absent.
+    /// So is a socket, a pipe or a terminal.
     Absent,
     Link(PathBuf),
     /// These have a checksum of their mode and extended attributes.
@@ -32,6 +32,10 @@ impl Entry {
                 kind if kind.is_symlink() => Self::Link(fs::read_link(path)?),
                 kind if kind.is_file() => Self::File(attributes(path, about.mode())),
                 kind if kind.is_dir() => Self::Directory(attributes(path, about.mode())),
+                // An overlay marks a removed name by a device with the number 0.
+                kind if kind.is_block_device() || kind.is_char_device() && about.rdev() == 0 => {
+                    Self::File(0)
+                }
                 _ => Self::Absent,
             })
         };

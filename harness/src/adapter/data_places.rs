@@ -1,0 +1,61 @@
+//! What an adapter says about the places of a node's data.
+
+use super::{Adapter, find};
+use raftq_common::not_data::NotData;
+
+/// A directory that is new at each start of a node, though it usually lasts.
+#[derive(Debug)]
+pub(crate) struct FreshPlace {
+    /// Its path from the node's root, as `raftq host node` mounts it.
+    pub(crate) from_root: &'static str,
+    /// The node's name for it.
+    pub(crate) at: &'static str,
+    /// If it has the changes of an image: the path from there to the image.
+    pub(crate) image: Option<&'static str>,
+}
+
+const OF_IMAGE: [FreshPlace; 2] = [
+    FreshPlace { from_root: "../upper", at: "/", image: Some("../lower") },
+    FreshPlace { from_root: "dev/shm", at: "/dev/shm", image: None },
+];
+const OF_PRIVATE_TMP: [FreshPlace; 1] = [FreshPlace { from_root: "tmp", at: "/tmp", image: None }];
+
+impl Adapter {
+    /// The patterns of `node.not_data`.
+    pub(crate) fn not_data(&self) -> &[String] {
+        &self.inner.file.node.not_data
+    }
+
+    /// Sets whether the scenario may wipe a node, also by adding it again.
+    #[must_use]
+    pub fn with_wipes(self, has_wipes: bool) -> Self {
+        Self { has_wipes, ..self }
+    }
+
+    pub(crate) const fn has_wipes(&self) -> bool {
+        self.has_wipes
+    }
+
+    /// Whether all data is known to be in the data directory, even if raftq cannot watch the node.
+    /// The tests show that for the shipped adapters; others say so by `not_data`.
+    #[must_use]
+    pub fn keeps_data_inside(&self) -> bool {
+        find::is_shipped(&self.inner.source.text) && !self.has_path_in_args()
+            || NotData::new(self.not_data(), "/data".as_ref()).has_all()
+    }
+
+    /// A plain word is a path once the node has made a file of that name.
+    fn has_path_in_args(&self) -> bool {
+        let directory = self.directory().unwrap_or_default();
+        let mut words = self.extra.iter().flat_map(|arg| arg.split(['=', ',', ' ']));
+        words.any(|word| word.contains('/') || !word.is_empty() && directory.join(word).exists())
+    }
+
+    pub(crate) fn fresh_places(&self) -> &'static [FreshPlace] {
+        match &self.inner.file.node {
+            node if node.image.is_some() => &OF_IMAGE,
+            node if node.private_tmp => &OF_PRIVATE_TMP,
+            _ => &[],
+        }
+    }
+}
