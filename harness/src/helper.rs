@@ -123,6 +123,10 @@ impl Helper {
         Launch { program: raftq().into(), args, ..launch }
     }
 
+    pub(crate) const fn pid(&self) -> u32 {
+        self.pid
+    }
+
     /// Where this process finds an absolute path among the helper's mounts.
     pub(crate) fn path_of(&self, path: &Path) -> PathBuf {
         Path::new(&format!("/proc/{}/root", self.pid)).join(path.strip_prefix("/").unwrap_or(path))

@@ -16,6 +16,7 @@
 //! netns         a bridge with a namespace per node, or one namespace with loopback
 //! starvation    how long threads waited for a CPU
 //! owner         names that identify their owner process
+//! removal       removes a directory, but not what is mounted in it
 //! ```
 //!
 //! The package `raftq-common` has what this one shares with the others.
@@ -33,6 +34,7 @@ pub mod owner;
 mod parallel;
 pub mod process;
 pub mod process_tree;
+mod removal;
 pub mod starvation;
 pub mod system;
 pub mod workloads;

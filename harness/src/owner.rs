@@ -3,6 +3,7 @@
 
 use crate::Result;
 use crate::error::Context;
+use crate::removal::remove_directory;
 use nix::sys::statvfs::statvfs;
 use raftq_common::process::Stat;
 use std::fs;
@@ -96,7 +97,7 @@ impl Scratch {
 
 impl Drop for Scratch {
     fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.path);
+        let _ = remove_directory(&self.path);
     }
 }
 
@@ -109,7 +110,7 @@ pub fn clean_scratch() -> Vec<String> {
         let name = entry.file_name();
         name.to_str().and_then(Owner::of).is_some_and(|owner| !owner.lives())
     });
-    let gone = dead.filter(|entry| fs::remove_dir_all(entry.path()).is_ok());
+    let gone = dead.filter(|entry| remove_directory(&entry.path()).is_ok());
     gone.map(|entry| format!("directory {}", entry.path().display())).collect()
 }
 

@@ -18,8 +18,13 @@ impl NotData {
     #[must_use]
     pub fn new(patterns: &[String], data: &Path) -> Self {
         let data = format!("{}/*", data.canonicalize().as_deref().unwrap_or(data).display());
-        let patterns = patterns.iter().map(String::as_str);
-        Self(Vec::new()).with(ALWAYS.split(' ').chain(patterns).chain([data.as_str()]))
+        Self::listing(patterns).with([data.as_str()])
+    }
+
+    /// Without the data directory.
+    #[must_use]
+    pub fn listing(patterns: &[String]) -> Self {
+        Self(Vec::new()).with(ALWAYS.split(' ').chain(patterns.iter().map(String::as_str)))
     }
 
     /// Adds patterns. A relative one matches the end of a path.

@@ -41,7 +41,7 @@ impl Adapter {
     #[must_use]
     pub fn keeps_data_inside(&self) -> bool {
         find::is_shipped(&self.inner.source.text) && !self.has_path_in_args()
-            || NotData::new(self.not_data(), "/data".as_ref()).has_all()
+            || NotData::listing(self.not_data()).has_all()
     }
 
     /// A plain word is a path once the node has made a file of that name.

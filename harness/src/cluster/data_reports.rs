@@ -2,6 +2,7 @@
 
 use super::{Cluster, DiskUse, NodeAction};
 use crate::Result;
+use raftq_common::text::quoted_paths;
 use raftq_core::rules::host_faults::Observed;
 
 impl Cluster {
@@ -14,6 +15,17 @@ impl Cluster {
     /// Fails if the helper that serves the disk has ended.
     pub fn disk_use(&self, i: usize) -> Result<Option<DiskUse>> {
         self.node(i).disk_use()
+    }
+
+    /// Says which two nodes write to the same files, if any do.
+    #[must_use]
+    pub fn shared_files(&self) -> Option<String> {
+        let files: Vec<_> = (0..self.size()).map(|i| self.node(i).binary_files()).collect();
+        let mut pairs = (0..self.size()).flat_map(|second| (0..second).map(move |i| (i, second)));
+        pairs.find_map(|(first, second)| {
+            let paths = quoted_paths(&(&files[first] & &files[second]))?;
+            Some(format!("{} and {} both write to {paths}", self.name(first), self.name(second)))
+        })
     }
 
     /// See [`NodeAction::ReportOtherFiles`].

@@ -1,5 +1,5 @@
-//! What a node has stored in its `private_tmp`, or in the copy of its `image`. A restart loses that,
-//! which that of a real host may not.
+//! What a node has stored in its `private_tmp`, or in the copy of its `image`. A restart loses
+//! that, though a real host may keep it.
 
 use crate::adapter::FreshPlace;
 use raftq_common::not_data::NotData;

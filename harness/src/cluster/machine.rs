@@ -1,6 +1,7 @@
 //! The machine that a node runs on: its processes and its data.
 
 use super::fresh_directories::FreshDirectories;
+use super::inner_mounts::InnerMounts;
 use super::log_files;
 use super::open_files::OpenFiles;
 use crate::Result;
@@ -10,12 +11,14 @@ use crate::helper::{Helper, Holds};
 use crate::netns::Namespace;
 use crate::process::Launch;
 use crate::process_tree::ProcessTree;
+use crate::removal::remove_directory;
 use nix::sys::signal::Signal;
 use raftq_common::clock::{now_ns, since_1970};
 use raftq_common::not_data::NotData;
 use raftq_common::process::Stat;
-use raftq_core::rules::host_faults::{Activation, Observed, Request, Watch};
+use raftq_core::rules::host_faults::{Activation, HostFault, Observed, Request, Watch};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::fs;
 use std::io::ErrorKind;
@@ -81,6 +84,11 @@ pub trait Machine: Debug + Send {
     fn pids(&self) -> Vec<u32> {
         Vec::new()
     }
+    /// The binary files outside its data directory that it had open for writing when the load
+    /// began, if it runs on this host.
+    fn binary_files(&self) -> BTreeSet<PathBuf> {
+        BTreeSet::new()
+    }
     /// Becomes readable when the node ends, if it runs on this host.
     fn pidfd(&self) -> Option<&OwnedFd> {
         None
@@ -107,9 +115,16 @@ pub struct LocalNode {
     fresh: Option<FreshDirectories>,
     /// What a restart has lost of those.
     lost: Option<String>,
+    inner_mounts: InnerMounts,
     has_run: bool,
-    is_wiped: bool,
+    losses: Losses,
     pub(super) holds: Holds,
+}
+
+#[derive(Debug, Default)]
+struct Losses {
+    is_wiped: bool,
+    has_lost_power: bool,
 }
 
 /// Whether a node's helper looks for data outside its data directory.
@@ -141,8 +156,9 @@ impl LocalNode {
             open_files: None,
             fresh: None,
             lost: None,
+            inner_mounts: InnerMounts::default(),
             has_run: false,
-            is_wiped: false,
+            losses: Losses::default(),
             holds: Holds::default(),
         }
     }
@@ -217,8 +233,11 @@ impl LocalNode {
         (self.exit, self.has_run) = (None, true);
         let earlier = self.fresh.take();
         self.lost = self.lost.take().or_else(|| earlier?.stored());
+        let shares_mounts = self.is_formatted || is_watched;
+        let host = self.helper.as_ref().filter(|_| shares_mounts).map(Helper::pid);
+        self.inner_mounts.start(host.unwrap_or(std::process::id()), &self.places[self.node].data);
         let family = ProcessTree::spawn(match &self.helper {
-            Some(helper) => helper.gate(launch, self.is_formatted || is_watched, launcher_stops),
+            Some(helper) => helper.gate(launch, shares_mounts, launcher_stops),
             None => launch,
         })?;
         if self.helper.is_none() && !launcher_stops {
@@ -255,7 +274,23 @@ impl LocalNode {
         Ok(())
     }
 
+    /// Call it before the node ends. Only a loss of data makes these mounts matter.
+    fn search_mounts(&mut self) {
+        if self.adapter.disk().is_some() || self.adapter.has_wipes() {
+            let (pids, data) = (self.pids(), &self.places[self.node].data);
+            self.inner_mounts.search(&pids, data, self.adapter.not_data());
+        }
+    }
+
+    /// A miss instead, if a power failure has not reached the node's own mounts.
+    fn report_disk_use(&mut self) -> Result<Observed> {
+        let observed = self.ask(&Request::ReportDiskUse)?;
+        let missed = self.inner_mounts.found().filter(|_| self.losses.has_lost_power);
+        Ok(missed.map_or(observed, |what| Observed::Missed(format!("did not reach {what}"))))
+    }
+
     fn begin_load(&mut self) -> Result<()> {
+        self.search_mounts();
         if self.open_files.is_none() && self.family.is_some() {
             self.open_files = Some(OpenFiles::of(&self.pids(), self.not_data(), self.created));
         }
@@ -272,7 +307,7 @@ impl LocalNode {
             _ => self.ask(&Request::ReportWipes)?,
         };
         let open = self.open_files.as_ref().and_then(OpenFiles::kept);
-        let open = open.map(|paths| format!("did not reach {paths}"));
+        let open = self.inner_mounts.found().or(open).map(|paths| format!("did not reach {paths}"));
         Ok(match observed {
             Observed::Missed(what) => Some(what),
             other => open.or(other.remark().filter(|_| !self.adapter.keeps_data_inside())),
@@ -280,7 +315,7 @@ impl LocalNode {
     }
 
     fn report_other_files(&mut self) -> Result<Observed> {
-        if self.is_wiped
+        if self.losses.is_wiped
             && let Some(what) = self.doubt_of_wipe()?
         {
             return Ok(Observed::Missed(format!("had a wipe that {what}")));
@@ -290,11 +325,14 @@ impl LocalNode {
         let lost = self.lost.as_ref().map(|it| {
             format!("lost {it} at a restart, like all files in its `private_tmp` or `image`")
         });
-        Ok(Observed::Done(older.or(lost)))
+        let mounted = self.inner_mounts.found().filter(|_| self.adapter.disk().is_some());
+        let mounted = mounted.map(|what| format!("may have lost {what}, which is not on its disk"));
+        Ok(Observed::Done(older.or(lost).or(mounted)))
     }
 
     fn kill(&mut self) -> Result<()> {
         self.ended();
+        self.search_mounts();
         // A process that was exiting at that moment keeps its own status.
         let own = self.end_processes()?.filter(|it| it.signal() != Some(Signal::SIGKILL as i32));
         self.exit = self.exit.take().or(own.map(|status| status.to_string()));
@@ -303,6 +341,7 @@ impl LocalNode {
 
     fn stop(&mut self) -> Result<Option<String>> {
         self.ended();
+        self.search_mounts();
         let family = self.family.as_ref().filter(|_| self.exit.is_none());
         let first = family.and_then(|family| Stat::of(*family.pids().first()?));
         let was_exiting = first.is_some_and(Stat::is_ending);
@@ -332,7 +371,7 @@ impl LocalNode {
     fn wipe(&mut self) -> Result<()> {
         self.keep_log_files();
         // `add` also wipes a node that has never run.
-        self.is_wiped |= self.has_run;
+        self.losses.is_wiped |= self.has_run;
         // A new machine has none of these, either.
         self.fresh = None;
         if self.watching == Watching::Active {
@@ -344,7 +383,7 @@ impl LocalNode {
             self.is_formatted = false;
             return Ok(());
         }
-        match fs::remove_dir_all(data) {
+        match remove_directory(data) {
             Err(e) if e.kind() != ErrorKind::NotFound => {
                 Err(e).context(|| format!("{name}: removing its data"))
             }
@@ -387,6 +426,7 @@ impl Machine for LocalNode {
             }
             NodeAction::Wipe => self.wipe()?,
             NodeAction::Inject(fault) => {
+                self.losses.has_lost_power |= matches!(fault.fault, HostFault::PowerFailure(_));
                 self.ask(&Request::Adopt(self.pids()))?;
                 return self.ask(&Request::Inject(fault.clone()));
             }
@@ -395,7 +435,7 @@ impl Machine for LocalNode {
             NodeAction::BeginLoad => self.begin_load()?,
             NodeAction::ReportOtherFiles => return self.report_other_files(),
             NodeAction::ReportDiskUse if self.helper.is_some() && self.adapter.disk().is_some() => {
-                return self.ask(&Request::ReportDiskUse);
+                return self.report_disk_use();
             }
             NodeAction::Sync | NodeAction::ReportDiskUse => {}
         }
@@ -413,6 +453,10 @@ impl Machine for LocalNode {
 
     fn pids(&self) -> Vec<u32> {
         self.family.as_ref().map(ProcessTree::pids).unwrap_or_default()
+    }
+
+    fn binary_files(&self) -> BTreeSet<PathBuf> {
+        self.open_files.as_ref().map(|files| files.binary.clone()).unwrap_or_default()
     }
 
     fn pidfd(&self) -> Option<&OwnedFd> {

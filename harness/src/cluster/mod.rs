@@ -16,6 +16,7 @@
 //! panics          the panic in its log that ended it; log_files: its logs among its data
 //! data_reports    asks the nodes where they have kept their data
 //! open_files      a node's files outside its data directory; fresh_directories: what restarts lose
+//! inner_mounts    what it has mounted in its data directory
 //! members         adds, removes and replaces members; leadership and snapshots
 //! ```
 
@@ -25,6 +26,7 @@ mod exit_monitor;
 mod exits;
 mod expected_exits;
 mod fresh_directories;
+mod inner_mounts;
 mod listening;
 mod log_files;
 mod machine;

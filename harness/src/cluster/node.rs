@@ -14,6 +14,7 @@ use crate::{Error, Result};
 use raftq_common::disk_report::DiskReport;
 use raftq_common::host_fault::Script;
 use raftq_core::rules::host_faults::{Activation, HostFault, Observed};
+use std::collections::BTreeSet;
 use std::fs::OpenOptions;
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -78,6 +79,11 @@ impl Node {
     /// Its processes, if it runs on this host.
     pub(super) fn pids(&self) -> Vec<u32> {
         self.machine.pids()
+    }
+
+    /// See [`Machine::binary_files`].
+    pub(super) fn binary_files(&self) -> BTreeSet<PathBuf> {
+        self.machine.binary_files()
     }
 
     pub(super) fn new(

@@ -24,6 +24,8 @@ pub(super) struct OpenFiles {
     all: BTreeSet<PathBuf>,
     /// Those that are older than the node.
     older: BTreeSet<PathBuf>,
+    /// Those that are no text. Nodes can add lines to one file without harm.
+    pub(super) binary: BTreeSet<PathBuf>,
 }
 
 impl OpenFiles {
@@ -48,6 +50,7 @@ impl OpenFiles {
         if is_lasting && !is_log {
             self.older
                 .extend(about.created().is_ok_and(|at| at < first_start).then(|| path.clone()));
+            self.binary.extend((!is_text(link)).then(|| path.clone()));
             self.all.insert(path);
         }
         Some(())

@@ -162,6 +162,46 @@ fn a_block_device_is_outside() {
 }
 
 #[test]
+fn nodes_that_share_a_file_are_not_blamed_for_its_damage() {
+    let directory = Scratch::new("rqunit").expect("a directory");
+    let (wal, path) = (directory.path().join("wal"), directory.path().join("adapter.yaml"));
+    let script = format!("touch {0}; ln -sf {0} $0/wal", wal.display());
+    let before = format!("before: [{{ command: [sh, -c, '{script}', '{{{{ node.data }}}}'] }}]");
+    let adapter = EMBEDDED.replace("join_args:", &format!("{before}\n  join_args:"));
+    fs::write(&path, adapter).expect("it is written");
+    let steps = "steps: [{ for: 300ms }, { node: any, do: kill, for: 100ms }, { until: done }]";
+    let rules = format!("{steps}\nrecovers_within: 2s");
+    let ran = run_text(&scenario(&format!("adapter: {}", path.display()), &rules), &[]);
+    must_end(&ran, 2, "n1 and n2 both write to");
+}
+
+#[test]
+fn a_mount_in_the_data_directory_is_neither_emptied_nor_left_nor_taken_for_the_disk() {
+    let places = ["$0/inner", "$0"];
+    let faults = [
+        ("crash", 0, "holds"),
+        ("wipe", 2, "had a wipe that did not reach"),
+        ("power_failure", 2, "did not reach what is mounted at"),
+    ];
+    for (at, (fault, code, words)) in places.iter().flat_map(|at| faults.map(|it| (at, it))) {
+        let directory = Scratch::new("rqunit").expect("a directory");
+        let own = directory.path().join("own");
+        fs::create_dir(&own).and_then(|()| fs::write(own.join("keep"), "")).expect("a file");
+        let script =
+            format!("mkdir -p {at}; [ -e {at}/keep ] || mount --bind {} {at}", own.display());
+        let before =
+            format!("before: [{{ command: [sh, -c, '{script}', '{{{{ node.data }}}}'] }}]");
+        let keys = format!("{before}\n  join_args:");
+        let steps = format!("steps: [{{ node: n1, do: {fault}, for: 100ms }}, {{ until: done }}]");
+        let ran = run_with(&directory, &EMBEDDED.replace("join_args:", &keys), &steps);
+        must_end(&ran, code, words);
+        assert!(own.join("keep").exists(), "{fault} at {at}");
+        let mounts = fs::read_to_string("/proc/self/mountinfo").expect("the mounts");
+        assert!(!mounts.contains("rqdata"), "{mounts}");
+    }
+}
+
+#[test]
 fn the_data_of_an_earlier_run_is_refused() {
     let directory = Scratch::new("rqunit").expect("a directory");
     let data = directory.path().join("data").display().to_string();

@@ -47,12 +47,13 @@ use fuser::INodeNo;
 use mounted::Mounted;
 use names::Names;
 use nix::libc::O_TMPFILE;
-use nix::mount::{MsFlags, mount, umount};
+use nix::mount::{MntFlags, MsFlags, mount, umount, umount2};
 use nix::sched::{CloneFlags, unshare};
 use raftq_common::clock::{since, wait_for};
 use raftq_common::disk_report::DiskReport;
 use raftq_common::error::{Context, Error, Result};
 use raftq_common::host_fault::{Damage, DiskPlan, FileSystem, IoFault};
+use raftq_common::mounts;
 use raftq_common::process::{self, Signal};
 use raftq_core::rules::host_faults::Observed;
 use raftq_kernel::loop_device;
@@ -371,8 +372,26 @@ impl Disk {
         self.adjust_filler()
     }
 
+    /// Removes what the node has mounted on its disk, as a restart of its host would.
+    fn detach_mounts_of_node(&self) {
+        let own = usize::from(self.root.is_some()) + usize::from(self.layer.is_some());
+        let parent = self.directory.parent().and_then(|parent| parent.canonicalize().ok());
+        let Some(top) = parent.zip(self.directory.file_name()).map(|(it, name)| it.join(name))
+        else {
+            return;
+        };
+        let all = mounts::own().into_iter().map(|mount| mount.at);
+        let mut all: Vec<_> = all.filter(|at| at.starts_with(&top)).collect();
+        all.sort();
+        for at in all.iter().skip(own) {
+            // It may have gone with one above it.
+            let _ = umount2(at, MntFlags::MNT_DETACH | MntFlags::UMOUNT_NOFOLLOW);
+        }
+    }
+
     fn unmount(&mut self) -> Result<()> {
         self.faults.set_released(true);
+        self.detach_mounts_of_node();
         (self.layer, self.filler) = (None, None);
         if self.root.take().is_none() {
             return Ok(());
@@ -386,6 +405,7 @@ impl Disk {
 impl Drop for Disk {
     /// Ends what is left of the node, which would keep the namespace and its mounts.
     fn drop(&mut self) {
+        self.detach_mounts_of_node();
         let space = |pid: u32| fs::read_link(format!("/proc/{pid}/ns/mnt")).ok();
         let own = std::process::id();
         let Some(ours) = space(own) else { return };
