@@ -20,7 +20,7 @@ from collections.abc import Generator, Iterator
 from contextlib import closing
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Literal
+from typing import Any, Literal
 
 EXAMPLE = Path(__file__).resolve().parent.parent / "examples" / "own-raft"
 MUTANTS = Path(__file__).resolve().parent / "mutants" / "mutants.tsv"
@@ -185,6 +185,14 @@ def start(hunt: Hunt, args: argparse.Namespace) -> subprocess.Popen[bytes]:
         sys.exit(f"cannot start a hunt: {error}")
 
 
+def moves_of(state: dict[str, Any]) -> list[tuple[int, int]]:
+    """How often each move was made, and reached. Releases are compared, so version 4 counts too."""
+    if "moves" in state:
+        return list(state["moves"].values())
+    cells = [row["move"] for row in state["coverage"]["rows"].values() if "move" in row]
+    return [(cell["reached"] + cell["missed"], cell["reached"]) for cell in cells]
+
+
 def judge(hunt: Hunt, exit_code: int, limit: int) -> Result:
     # A hunt also ends with 2 if half of its runs were undecided, which is no error.
     if exit_code not in (0, 1, 2) or (hunt.path() / "refused.yaml").exists():
@@ -200,8 +208,8 @@ def judge(hunt: Hunt, exit_code: int, limit: int) -> Result:
         seconds=state["seconds"],
         runs=state["runs"],
         episodes=state["episodes"],
-        moves=sum(made for made, _ in state["moves"].values()),
-        moves_reached=sum(reached for _, reached in state["moves"].values()),
+        moves=sum(made for made, _ in moves_of(state)),
+        moves_reached=sum(reached for _, reached in moves_of(state)),
     )
     if state["found"]:
         first = state["found"][0]

@@ -8,12 +8,13 @@ mod resume;
 use super::fault::{self, Fault};
 use super::finds::Known;
 use super::jobs::Jobs;
-use super::move_choice::MoveSelection;
+use super::plan::Plan;
+use super::planner::{MoveSelection, Planner};
 use super::runs::{Ended, Runs};
-use super::space::{Plan, Space};
+use super::space::Space;
 use super::state::{State, whole_line};
 use super::symptom::violated;
-use super::{episodes, page, pairs, required_disk, survey};
+use super::{episodes, page, required_disk, survey};
 use confirm::Suspicions;
 use fastrand::Rng;
 use raftq_common::clock::{now, since};
@@ -83,7 +84,7 @@ pub struct Hunt {
 impl Hunt {
     /// Hunts, and prints the result. Returns the exit code.
     pub fn run(&self, status: &mut Status) -> Result<u8, Error> {
-        self.choice.check(&pairs::names::all())?;
+        self.choice.check()?;
         let mut space = self.space()?;
         let Some((wanted, options)) = &self.running else {
             return self.search(&mut space, status, &[]);
@@ -149,7 +150,8 @@ impl Hunt {
         left: Duration,
         rng: &mut Rng,
     ) -> Result<Option<Plan>, Error> {
-        let plan = space.next_run(state.measured(left), &self.choice, rng)?;
+        let (measured, history) = state.measured(left);
+        let plan = Planner { space, selection: &self.choice, measured, history }.next_run(rng)?;
         let has_left_out = !state.found.is_empty() && !state.adjustments.is_empty();
         if plan.is_none() && !has_left_out {
             return Err(Error::input_with_hint(

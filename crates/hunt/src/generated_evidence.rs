@@ -7,9 +7,9 @@
 use crate::campaign::record;
 use crate::find_file::FindFile;
 use crate::generated_runs::{BUGS, Bug, Chances, ON_WIRE, REMOVALS, Run};
+use crate::plan::Plan;
 use crate::retest::series::Series;
 use crate::retest::tally::Verdict;
-use crate::space::Plan;
 use crate::state::State;
 use crate::symptom::Symptom;
 use crate::{needs, yaml};

@@ -15,8 +15,11 @@
 //! attempts.rs         gives more time to moves that miss their situation
 //! survey.rs           finds the protocol of an adapter that has none
 //! snapshot_check.rs   whether an adapter leads to snapshots
-//! space.rs            the clusters of runs;  loads.rs  their clients
-//! move_choice.rs      chooses the moves of episodes
+//! space.rs            what is possible in its runs;  loads.rs  their clients
+//! planner/            chooses the setup and the episodes of each run
+//! setup.rs            the cluster, disks and clients of a run;  plan.rs  a run that has not begun
+//! picker.rs           gives each goal its share, by weight and measured cost
+//! coverage/           what they have reached;  time_use.rs  where their time has gone
 //! moves/              what each move does
 //! pairs/              each fault in each situation, and at each file operation
 //! target_messages.rs  how a move provokes the message that it aims at
@@ -40,6 +43,7 @@ mod attempts;
 mod blame;
 pub mod campaign;
 mod candidates;
+mod coverage;
 mod diagram;
 mod doubts;
 mod editable_scenario;
@@ -53,17 +57,20 @@ mod generated_evidence;
 mod generated_runs;
 mod jobs;
 mod loads;
-pub mod move_choice;
 mod moves;
 mod needs;
 mod page;
 mod pairs;
+mod picker;
+mod plan;
+mod planner;
 mod program_files;
 mod reductions;
 mod required_disk;
 pub mod retest;
 mod runs;
 mod script;
+mod setup;
 pub mod shrink;
 mod situations;
 pub mod snapshot_check;
@@ -76,9 +83,11 @@ mod survivable;
 mod symptom;
 mod target_messages;
 mod this_host;
+mod time_use;
 mod trigger;
 mod violation_rate;
 mod written_time;
 mod yaml;
 
 pub use fault::names as fault_names;
+pub use planner::MoveSelection;

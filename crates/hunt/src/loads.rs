@@ -45,7 +45,7 @@ pub(super) struct Loads {
 }
 
 /// How much the clients of a run do.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Traffic {
     /// Most of a cluster's CPU time is for its clients. Where messages are checked, fewer
     /// operations in more clusters show more.
@@ -56,7 +56,7 @@ pub(super) enum Traffic {
 }
 
 /// Where the nodes run.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Place {
     /// raftq starts them.
     Own,

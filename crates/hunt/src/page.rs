@@ -50,9 +50,10 @@ pub(super) fn save(state: &State, out: &Path) -> Result<(), Error> {
         seconds => format!("{:.0}", state.seconds),
         curve => curve(state),
         goals => GOALS.iter().map(goal).collect::<Vec<_>>(),
-        moves => state.moves,
-        matrices => state.matrix.tables(),
-        coverage => state.matrix.lines(),
+        moves => state.coverage.moves(),
+        progress => state.progress_lines(),
+        matrices => state.coverage.tables(),
+        coverage => state.coverage.lines(),
         unreachable => state.reach.unreachable(),
         states => state.situations.keys().filter(is_state).collect::<Vec<_>>(),
     };

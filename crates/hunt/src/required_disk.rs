@@ -2,7 +2,7 @@
 //! says that it needs more only after it has held there.
 
 use crate::finds::{self, ViolatingRun};
-use crate::space::Plan;
+use crate::plan::Plan;
 use raftq_common::host_fault::FileSystem;
 use serde_json::{Value, json};
 

@@ -43,6 +43,8 @@ pub(super) struct Observations {
     pub(super) episodes: Vec<bool>,
     /// When each began, on the run's clock.
     pub(super) begun: Vec<u64>,
+    /// How long each took that has ended.
+    pub(super) seconds: Vec<f64>,
     /// The episodes in which a fault has acted, and the kinds of messages in each.
     acted: BTreeSet<usize>,
     messages: BTreeSet<(usize, Kind)>,
@@ -149,7 +151,10 @@ impl Tracker {
                     self.shown.episodes.push(true);
                     self.shown.begun.push(self.healed_at);
                 }
-                self.healed_at = if self.is_healed { at } else { self.healed_at };
+                if self.is_healed {
+                    self.shown.seconds.push(at.saturating_sub(self.healed_at) as f64 / 1e9);
+                    self.healed_at = at;
+                }
                 let came = *came || self.optional.contains(rule);
                 self.shown.episodes.last_mut().into_iter().for_each(|all| *all &= came);
                 self.disturbed.take_if(|_| self.is_healed);

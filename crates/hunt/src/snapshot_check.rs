@@ -1,5 +1,6 @@
 //! Whether the hunt's way to a snapshot works with an adapter, for `raftq adapter check`.
 
+use crate::planner::snapshot_run;
 use crate::runs::Runs;
 use crate::situations;
 use crate::space::Space;
@@ -22,7 +23,7 @@ pub enum Seen {
 /// Keeps a follower away until it needs a snapshot, and returns what has shown one. The run is
 /// kept in `out`.
 pub fn run(adapter: &str, out: &Path) -> Result<Option<Seen>, Error> {
-    let scenario = Space::of_adapter(adapter, &[])?.snapshot_run();
+    let scenario = snapshot_run(&Space::of_adapter(adapter, &[])?);
     let scenario = scenario.ok_or_else(|| Error::new("that needs three nodes"))?;
     let mut runs = Runs::new(out, None)?;
     runs.start((), &scenario)?;

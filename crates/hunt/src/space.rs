@@ -1,22 +1,14 @@
-//! What a hunt varies from run to run, and the scenario that results.
+//! What is possible in the runs of a hunt: its clusters, clients and faults.
 
-mod pair_runs;
-
-use super::attempts::{Reachability, SNAPSHOT, Stretches};
 use super::fault::{self, Fault, Needs};
-use super::loads::{Loads, Place, Traffic};
-use super::move_choice::{Chosen, MovePicker, MoveSelection};
-use super::moves::{Move, REMOVE_RUNNING, openings};
-use super::pairs::attempt::Attempt;
-use super::script::ClusterProfile;
-use super::step::{self, Effect, Nodes, Step};
-use super::survivable::{Harm, drop_checks_of_calm};
-use super::yaml;
-use fastrand::Rng;
+use super::loads::{Loads, Place};
+use super::moves::REMOVE_RUNNING;
+use super::plan::Plan;
+use super::setup::{CLUSTERS, Clients, Setup};
+use super::survivable::drop_checks_of_calm;
 use raftq_common::Error;
 use raftq_common::host_fault::FileSystem;
-use raftq_core::rules::table::steps::STEPS_MAX;
-use raftq_core::wire::{Kind, Protocol};
+use raftq_core::wire::Protocol;
 use raftq_experiment::running::{Running, Wanted};
 use raftq_harness::adapter::{Adapter, SMALL_LOG, in_full, shipped};
 use raftq_scenario::Scenario;
@@ -27,105 +19,30 @@ use std::fmt::Write as _;
 /// The variant with short timeouts.
 const QUICK: &str = "quick";
 
-/// The most steps of a run. Each of them puts a table with the rules of all in force.
-const STEPS: usize = STEPS_MAX / 4;
-
-/// One run in so many begins with a power failure, and has not synced its first start.
-const FIRST_START_EVERY: u64 = 50;
-
-/// The sizes of clusters in turn, and whether they have frequent snapshots. These have bugs of
-/// their own, but they also repair what others have done.
-const CLUSTERS: [(u8, bool); 12] = [
-    (3, true),
-    (3, false),
-    (5, false),
-    (3, false),
-    (4, true),
-    (3, true),
-    (3, true),
-    (3, false),
-    (5, true),
-    (5, false),
-    (2, false),
-    (3, true),
-];
-
-/// The index in `CLUSTERS` of the cluster that gets the most writes.
-const BUSY: usize = 1;
-
 /// What runs are made of.
 pub(super) struct Space {
     pub(super) faults: BTreeSet<Fault>,
     /// Scenarios to which steps are added, in turn.
     pub(super) setups: Vec<Value>,
     /// Their clients. `None` if the setups are the user's, whose first runs as it is.
-    loads: Option<Loads>,
+    pub(super) loads: Option<Loads>,
     /// Whether steps can wait for single messages.
-    has_protocol: bool,
+    pub(super) has_protocol: bool,
     /// The adapter, if a protocol is to be found for it.
     pub(super) unread: Option<Adapter>,
-    recovery_ms: u64,
+    pub(super) recovery_ms: u64,
     /// Whether only a minority of the nodes may be down at a time.
     pub(super) spares_majority: bool,
     /// Whether the runs use the variant with short timeouts.
     pub(super) is_quick: bool,
     /// The file system of the nodes, if their adapter has chosen one.
-    own_disk: Option<FileSystem>,
-    /// Moves that only show a known bug again, or that the adapter cannot make.
+    pub(super) own_disk: Option<FileSystem>,
+    /// Moves and pairs that only show a known bug again, or that the adapter cannot make.
     pub(super) spent: BTreeSet<String>,
     /// Faults that only show a known bug again.
     pub(super) spent_faults: BTreeSet<Fault>,
     /// The sizes of the clusters that have started.
     started: BTreeSet<u64>,
-}
-
-/// What is known of the system when a run is planned.
-pub(super) struct Measured<'k> {
-    /// The number of runs with moves that were planned before.
-    pub(super) planned: u64,
-    pub(super) has_find: bool,
-    pub(super) election_ms: Option<u64>,
-    pub(super) response_ms: Option<u64>,
-    pub(super) kinds: BTreeSet<Kind>,
-    /// How many episodes the run should have.
-    pub(super) episodes: usize,
-    pub(super) chosen: &'k mut Chosen,
-    pub(super) reach: &'k Reachability,
-}
-
-/// A run that has not begun.
-#[derive(Clone, Debug, Default, PartialEq, serde::Serialize, serde::Deserialize)]
-pub(super) struct Plan {
-    pub(super) scenario: Value,
-    /// The moves of each episode.
-    pub(super) moves: Vec<Vec<String>>,
-    /// The faults of each episode.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(super) faults: Vec<BTreeSet<Fault>>,
-    #[serde(default, skip_serializing_if = "Stretches::is_empty")]
-    pub(super) stretches: Stretches,
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(super) pairs: Vec<Attempt>,
-    /// The name of the violating run that it repeats on a default ext4.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) repeats: Option<String>,
-}
-
-impl Plan {
-    /// Whether its power failures meet raftq's strict disk.
-    pub(super) fn has_strict_disk(&self) -> bool {
-        let disk = &self.scenario["cluster"]["disk"];
-        disk.is_null() || *disk == json!(FileSystem::Own)
-    }
-
-    pub(super) fn has_default_disk(&self) -> bool {
-        self.scenario["cluster"]["disk"] == json!(FileSystem::Ext4Defaults)
-    }
-
-    /// Its adapter, with the variants.
-    pub(super) fn variant(&self) -> &str {
-        self.scenario["cluster"]["adapter"].as_str().unwrap_or_default()
-    }
 }
 
 impl Space {
@@ -199,12 +116,12 @@ impl Space {
 
     /// Notes that the cluster of a run has started.
     pub(super) fn has_started(&mut self, plan: &Plan) {
-        self.started.extend(plan.scenario["cluster"]["nodes"].as_u64());
+        self.started.extend(plan.nodes());
     }
 
     /// No later run has the size of this one, unless that is the first size or has started before.
     pub(super) fn leave_out_size(&mut self, plan: &Plan) -> bool {
-        if plan.scenario["cluster"]["nodes"].as_u64().is_some_and(|it| self.started.contains(&it)) {
+        if plan.nodes().is_some_and(|it| self.started.contains(&it)) {
             return false;
         }
         let (size, first) =
@@ -217,9 +134,9 @@ impl Space {
     /// Keeps what is possible in a running cluster. Returns what the user has to know before.
     pub(super) fn fit_to(&mut self, wanted: &Wanted) -> Result<(Running, String), Error> {
         if self.loads.is_some() {
-            self.setups = vec![self.setups.swap_remove(BUSY)];
+            self.setups = vec![self.setups.swap_remove(index_of((3, false)))];
         }
-        let adapter = load(self.setups[0]["cluster"]["adapter"].as_str().unwrap_or_default())?;
+        let adapter = load(adapter_of(&self.setups[0]))?;
         let running = Running::inspect(wanted, &adapter)?;
         running.user.refuse_degraded("a hunt")?;
         for setup in &mut self.setups {
@@ -306,143 +223,30 @@ impl Space {
         }
     }
 
-    /// The next run with moves. `None` if no move is possible.
-    fn plan(
-        &self,
-        measured: &mut Measured<'_>,
-        choice: &MoveSelection,
-        rng: &mut Rng,
-    ) -> Result<Option<Plan>, Error> {
-        let number = usize::try_from(measured.planned).unwrap_or_default();
-        let is_given = self.loads.is_none();
-        if is_given && measured.planned == 0 {
-            return Ok(Some(Plan { scenario: self.setups[0].clone(), ..Plan::default() }));
-        }
-        let run = measured.planned - u64::from(is_given);
-        // Disks of their own make nodes slower, so only some runs have faults of hosts.
-        let has_hosts = [0, 3].contains(&(run % 5));
-        let turns = (0..self.setups.len()).map(|later| (number + later) % self.setups.len());
-        let options = turns.flat_map(|turn| [(turn, has_hosts), (turn, true)]);
-        let mut profiles = options.map(|(turn, hosts)| (turn, self.profile(turn, hosts, measured)));
-        let at_start = openings::at_start();
-        let wants_start = |it: &ClusterProfile| {
-            choice.includes(&at_start) && it.faults.contains(&Fault::FirstStart)
-        };
-        let is_usable = |it: &ClusterProfile| !MovePicker::new(it, choice, &self.spent).is_empty();
-        let found = profiles.find(|(_, (_, profile))| is_usable(profile) || wants_start(profile));
-        let Some((turn, (mut plan, profile))) = found else { return Ok(None) };
-        let (picker, mut steps) = (MovePicker::new(&profile, choice, &self.spent), Vec::new());
-        let is_strict = run.is_multiple_of(5);
-        let is_due = run.is_multiple_of(FIRST_START_EVERY) || picker.is_empty();
-        let mut fixed = if choice.has_openings() { openings::of_run(run) } else { Vec::new() };
-        fixed.splice(..0, (wants_start(&profile) && is_due).then_some(at_start));
-        // A run with openings has nothing else, so that the openings of later runs begin soon.
-        let episodes = if fixed.is_empty() { measured.episodes } else { 1 };
-        // An opening that has missed its situation is repeated in a run without openings.
-        let is_open = |it: &Move| measured.reach.is_open(plan.variant(), it.situation());
-        if fixed.is_empty() && choice.has_openings() {
-            fixed.extend(openings::never_drawn().filter(is_open));
-        }
-        let mut fixed =
-            fixed.iter().filter(|it| picker.is_empty() || !self.spent.contains(&it.name));
-        while steps.len() < STEPS {
-            let has_changed = plan.faults.last().is_some_and(|it| it.contains(&Fault::Replace));
-            let audit = (has_changed && choice.has_openings()).then(openings::after_members);
-            let opening = audit.and_then(|one| picker.fixed(&one, steps.len(), rng));
-            let opening =
-                opening.or_else(|| fixed.find_map(|it| picker.fixed(it, steps.len(), rng)));
-            let has_room = plan.moves.len() < episodes;
-            let drawn = || has_room.then(|| picker.episode(measured.chosen, steps.len(), rng))?;
-            let Some(mut episode) = opening.or_else(drawn) else { break };
-            if self.spares_majority {
-                episode.steps.iter_mut().for_each(spare_majority);
-            }
-            steps.extend(step::episode(&episode.steps));
-            plan.moves.push(episode.moves);
-            plan.faults.push(episode.faults);
-        }
-        self.choose_disk(&mut plan, is_strict);
-        let scenario = &mut plan.scenario;
-        drop_checks_of_calm(scenario);
-        if !steps.is_empty() {
-            (scenario["steps"], scenario["rounds"], scenario["lasts"]) =
-                (steps.into(), Value::Null, Value::Null);
-        }
-        scenario["seed"] = rng.u32(..).into();
-        if let Some(loads) = &self.loads {
-            let traffic = match () {
-                () if turn == BUSY => Traffic::Busy,
-                () if self.has_protocol && !number.is_multiple_of(3) => Traffic::Light,
-                () => Traffic::Usual,
-            };
-            // In a short run, a load with few calls may otherwise never meet a leader.
-            if traffic == Traffic::Light {
-                scenario["warm_up"] = "400ms".into();
-            }
-            let has_snapshots = profile.stretch(SNAPSHOT) > 0;
-            scenario["load"] = loads.of_run(
-                (number, traffic, has_snapshots),
-                profile.election_ms,
-                measured.response_ms,
-            );
-        }
-        yaml::load(scenario)?;
-        Ok(Some(plan))
+    /// The user's scenario, which runs once as it is.
+    pub(super) fn given_scenario(&self) -> Option<&Value> {
+        self.loads.is_none().then(|| &self.setups[0])
     }
 
-    /// A run of a setup that has no steps yet, and what its episodes have to know.
-    fn profile(
-        &self,
-        turn: usize,
-        has_hosts: bool,
-        measured: &Measured<'_>,
-    ) -> (Plan, ClusterProfile) {
-        let mut plan = Plan { scenario: self.setups[turn].clone(), ..Plan::default() };
+    /// The scenario to which the episodes of a run are added. A user's own has its rules in every
+    /// second `turn`, and never beside pairs.
+    pub(super) fn scenario_for(&self, setup: Setup, turn: usize) -> Value {
+        let index = match (&self.loads, setup.clients) {
+            (None, Clients::PerNode) => 1,
+            (None, Clients::Shared(_)) => (turn + 1) % 2,
+            _ => index_of((setup.nodes, setup.has_snapshots)),
+        };
+        let mut scenario = self.setups.get(index).unwrap_or(&self.setups[0]).clone();
         if self.is_quick {
-            plan.scenario["cluster"]["adapter"] = format!("{}:{QUICK}", plan.variant()).into();
+            scenario["cluster"]["adapter"] = format!("{}:{QUICK}", adapter_of(&scenario)).into();
         }
-        let mut faults = &self.faults - &self.spent_faults;
-        faults.retain(|fault| has_hosts || fault.needs() != Needs::Root);
-        if !faults.contains(&Fault::PowerFailure) {
-            faults.remove(&Fault::FirstStart);
-        }
-        plan.stretches = measured.reach.stretches(plan.variant());
-        // Snapshots are left to the runs that have many.
-        let has_small_log = |setup: &Value| {
-            setup["cluster"]["adapter"].as_str().is_some_and(|it| it.contains(SMALL_LOG))
-        };
-        if self.setups.iter().any(has_small_log) && !has_small_log(&self.setups[turn]) {
-            plan.stretches.insert(SNAPSHOT.into(), 0);
-        }
-        // A system that recovers in time has had several chances to elect a leader.
-        let election_ms = measured.election_ms.unwrap_or(self.recovery_ms / 20);
-        let profile = ClusterProfile {
-            nodes: plan.scenario["cluster"]["nodes"].as_u64().unwrap_or(3),
-            election_ms: election_ms.min(self.recovery_ms / 4),
-            is_measured: measured.election_ms.is_some(),
-            stretches: plan.stretches.clone(),
-            recovery_ms: self.recovery_ms,
-            kinds: self.has_protocol.then(|| measured.kinds.clone()),
-            background: Harm::of_rules(&plan.scenario),
-            workloads: self.loads.iter().flat_map(Loads::further_workloads).collect(),
-            faults,
-        };
-        (plan, profile)
+        scenario
     }
 
-    /// Where the power fails, some runs have raftq's strict disk, and the others a default ext4.
-    fn choose_disk(&self, plan: &mut Plan, is_strict: bool) {
-        let has = |fault| plan.faults.iter().any(|all| all.contains(&fault));
-        let cluster = &mut plan.scenario["cluster"];
-        if has(Fault::PowerFailure) && !has(Fault::FirstStart) {
-            cluster["sync_after_start"] = true.into();
-        }
-        let is_strict =
-            is_strict && (&self.faults - &self.spent_faults).contains(&Fault::StrictDisk);
-        if has(Fault::PowerFailure) && cluster["disk"].is_null() {
-            cluster["disk"] =
-                json!(self.own_disk.or((!is_strict).then_some(FileSystem::Ext4Defaults)));
-        }
+    /// Whether other runs have more snapshots than one with this variant of the adapter.
+    pub(super) fn leaves_snapshots_to_others(&self, variant: &str) -> bool {
+        !variant.contains(SMALL_LOG)
+            && self.setups.iter().any(|setup| adapter_of(setup).contains(SMALL_LOG))
     }
 
     /// Whether neither the adapter nor the scenario has chosen the file system.
@@ -451,148 +255,14 @@ impl Space {
     }
 }
 
-/// Lets a step end a minority instead of all nodes. The run itself limits nodes that have names.
-fn spare_majority(step: &mut Step) {
-    if let Some(Effect::OnNodes(nodes @ Nodes::Any, action)) = &mut step.effect
-        && Fault::from(*action).ends_process()
-    {
-        *nodes = Nodes::Minority;
-    }
+fn index_of(cluster: (u8, bool)) -> usize {
+    CLUSTERS.iter().position(|one| *one == cluster).unwrap_or_default()
+}
+
+fn adapter_of(scenario: &Value) -> &str {
+    scenario["cluster"]["adapter"].as_str().unwrap_or_default()
 }
 
 fn load(adapter: &str) -> Result<Adapter, Error> {
     Adapter::load(adapter).map_err(|e| Error::input(e.to_string()))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// The first runs of a hunt in a scenario with a lasting cut.
-    fn runs(spares_majority: bool) -> Vec<Value> {
-        let scenario = json!({
-            "cluster": { "adapter": "embedded" },
-            "load": { "workload": "set" },
-            "rules": [{ "between": ["n1", "rest"], "do": "drop" }],
-            "checks": ["default", "available", { "elections": { "at_most": 1 } }],
-            "available_within": "1s",
-        });
-        let space =
-            Space::of_scenario(&yaml::load(&scenario).expect("it is valid")).expect("a space");
-        let (space, mut rng) = (Space { spares_majority, ..space }, Rng::with_seed(1));
-        let run = |planned| {
-            let (election_ms, response_ms, kinds) = Default::default();
-            let (chosen, reach) = (&mut Chosen::new(), &Reachability::default());
-            let mut measured = Measured {
-                planned,
-                has_find: false,
-                election_ms,
-                response_ms,
-                kinds,
-                episodes: 20,
-                chosen,
-                reach,
-            };
-            space
-                .plan(&mut measured, &MoveSelection::default(), &mut rng)
-                .expect("a plan")
-                .expect("a move")
-                .scenario
-        };
-        (0..8).map(run).collect()
-    }
-
-    fn embedded() -> Space {
-        let space = Space::of_adapter("embedded", &[]).expect("a space");
-        Space { faults: Fault::all().filter(|it| *it != Fault::Upgrade).collect(), ..space }
-    }
-
-    fn nth(space: &Space, planned: u64, only: &[&str], reach: &Reachability) -> Option<Plan> {
-        let (election_ms, response_ms, kinds) = Default::default();
-        let chosen = &mut Chosen::new();
-        let mut measured = Measured {
-            planned,
-            has_find: false,
-            election_ms,
-            response_ms,
-            kinds,
-            episodes: 3,
-            chosen,
-            reach,
-        };
-        let only = only.iter().map(ToString::to_string).collect();
-        let choice = MoveSelection { only, is_random: false };
-        space.plan(&mut measured, &choice, &mut Rng::with_seed(1)).expect("it is valid")
-    }
-
-    #[test]
-    fn shrink_reads_the_faults_from_an_episode_that_the_hunt_has_planned() {
-        use crate::{blame, editable_scenario::EditableScenario};
-        let (space, reach) = (embedded(), &Reachability::default());
-        for plan in (0..20).filter_map(|run| nth(&space, run, &[], reach)) {
-            let mut scenario = EditableScenario::read(&plan.scenario).expect("a scenario");
-            for (i, planned) in plan.faults.iter().enumerate() {
-                let read = blame::of_scenario(&scenario.only(i..i + 1));
-                assert_eq!(blame::family(&read), blame::family(planned), "{:?}", plan.moves[i]);
-                scenario.cluster.sync_after_start = Some(true);
-            }
-        }
-    }
-
-    #[test]
-    fn the_first_start_meets_the_strict_disk_until_it_is_left_out() {
-        let (mut space, reach) = (embedded(), &Reachability::default());
-        let first_start = |space: &Space, run| {
-            let plan = nth(space, run, &[], reach).expect("a plan");
-            plan.faults[0].contains(&Fault::FirstStart).then(|| plan.has_strict_disk())
-        };
-        assert_eq!([0, 13].map(|run| first_start(&space, run)), [Some(true), None]);
-        space.leave_out_faults(&[Fault::FirstStart]);
-        assert_eq!(nth(&space, 14, &["first start"], reach), None);
-    }
-
-    #[test]
-    fn the_disk_of_an_adapter_counts_for_a_find() {
-        for (disk, is_strict) in [(FileSystem::Own, true), (FileSystem::Ext4Defaults, false)] {
-            let space = Space { own_disk: Some(disk), ..embedded() };
-            for run in [0, 3] {
-                let plan =
-                    nth(&space, run, &["first start"], &Reachability::default()).expect("a plan");
-                assert_eq!(plan.has_strict_disk(), is_strict);
-            }
-        }
-    }
-
-    #[test]
-    fn an_opening_that_has_missed_its_situation_is_made_again() {
-        let (space, mut reach, name) = (embedded(), Reachability::default(), "depose the leader");
-        let variant = nth(&space, 14, &[], &reach).expect("a plan").variant().to_owned();
-        for came in [false, true] {
-            reach.learn(&variant, name, 1, came);
-            let moves = nth(&space, 14, &[], &reach).expect("a plan").moves;
-            assert_eq!(moves[0] == [name], !came, "{moves:?}");
-        }
-    }
-
-    fn has_step(run: &Value, is_it: fn(&Value) -> bool) -> bool {
-        run["steps"].as_array().into_iter().flatten().any(is_it)
-    }
-
-    #[test]
-    fn generated_runs_ask_for_nothing_that_their_own_faults_prevent() {
-        let (all, expects) =
-            (runs(false), |run: &Value| has_step(run, |it| it.get("expect").is_some()));
-        assert_eq!(all[0]["checks"][1], "available");
-        assert!(all.iter().any(expects));
-        for run in &all[1..] {
-            assert!(run["checks"] == json!(["default"]) && run["available_within"].is_null());
-            assert!(run["rules"].is_null() || !expects(run), "{run}");
-        }
-    }
-
-    #[test]
-    fn only_a_disposable_cluster_has_all_its_nodes_killed() {
-        let kills_all = |run: &Value| has_step(run, |it| it["do"] == "kill" && it["node"] == "any");
-        assert_eq!([false, true].map(|spares| runs(spares).iter().any(kills_all)), [true, false]);
-    }
 }

@@ -3,16 +3,18 @@
 mod result;
 
 use super::attempts::Reachability;
+use super::coverage::Coverage;
 use super::finds::{self, Known, ViolatingRun};
 use super::loads::ELECTION_MS;
-use super::move_choice::Chosen;
 use super::moves;
-use super::pairs::attempt::Attempt;
-use super::pairs::matrix::Matrix;
+use super::picker::Efforts;
+use super::plan::Plan;
+use super::planner::move_goals::key_of;
+use super::planner::{History, Measured};
 use super::program_files::ProgramFiles;
 use super::runs::write;
 use super::situations::{GOALS, Observations};
-use super::space::{Measured, Plan};
+use super::time_use::TimeUse;
 use raftq_common::Error;
 use raftq_common::ledger::{Ledger, Outcome};
 use raftq_control::status::Status;
@@ -29,7 +31,7 @@ use std::time::Duration;
 
 /// The file, its version, and its largest size.
 const STATE: &str = "hunt.json";
-const VERSION: u32 = 4;
+const VERSION: u32 = 5;
 const STATE_MAX: u64 = 64 << 20;
 
 /// The result of a run in which a fault acted and all checks hold.
@@ -83,12 +85,12 @@ pub(super) struct State {
     pub(super) planned: Vec<Plan>,
     /// For each situation, when it was reached first, and in how many runs.
     pub(super) situations: BTreeMap<String, (f64, u64)>,
-    /// For each move, how often it was made, and how often all came that it waited for.
-    pub(super) moves: BTreeMap<String, (u64, u64)>,
     pub(super) episodes: u64,
     pub(super) leaders: u64,
-    chosen: Chosen,
-    pub(super) matrix: Matrix,
+    #[serde(alias = "matrix")]
+    pub(super) coverage: Coverage,
+    pub(super) efforts: Efforts,
+    pub(super) time_use: TimeUse,
     pub(super) reach: Reachability,
     /// The finds that do not count.
     #[serde(skip)]
@@ -122,6 +124,12 @@ pub(super) struct State {
     /// What version 1 had learnt about its plans, which no longer exist.
     #[serde(skip_serializing_if = "Value::is_null")]
     corpus: Value,
+    /// Until version 4: how often each move was made and has reached its situation, and how often
+    /// it was chosen for each size of cluster.
+    #[serde(skip_serializing)]
+    moves: BTreeMap<String, (u64, u64)>,
+    #[serde(skip_serializing)]
+    chosen: BTreeMap<String, BTreeMap<u64, u32>>,
 }
 
 /// The first line of a text, however long it is.
@@ -149,8 +157,20 @@ impl State {
             state if state.cluster != cluster => {
                 Err(refuse("it has the hunt of another cluster".into()))
             }
-            state => Ok(Self { raftq_hunt: VERSION, earlier: state.count(), ..state }),
+            state => Ok(Self { earlier: state.count(), ..state }.migrated()),
         }
+    }
+
+    fn migrated(mut self) -> Self {
+        for (name, (made, reached)) in std::mem::take(&mut self.moves) {
+            self.coverage.add_move(&name, reached, made.saturating_sub(reached));
+        }
+        for (name, sizes) in std::mem::take(&mut self.chosen) {
+            for (nodes, turns) in sizes {
+                self.efforts.charge(&key_of(&name, nodes), turns.into());
+            }
+        }
+        Self { raftq_hunt: VERSION, ..self }
     }
 
     pub(super) fn save(&self, out: &Path) -> Result<(), Error> {
@@ -175,7 +195,7 @@ impl State {
     }
 
     /// What the next run is planned with, if the hunt has this much time left.
-    pub(super) fn measured(&mut self, left: Duration) -> (Measured<'_>, &mut Matrix, Vec<Attempt>) {
+    pub(super) fn measured(&mut self, left: Duration) -> (Measured, History<'_>) {
         let election_ms = self.election_ms();
         let episodes = election_ms.filter(|_| self.episodes > 0).map_or(FIRST_EPISODES, |ms| {
             let lasts = left.min(Duration::from_millis(ms * RUN_ELECTIONS).min(RUN_MAX));
@@ -184,16 +204,21 @@ impl State {
             usize::try_from(lasts.as_millis() / each).unwrap_or(usize::MAX).max(1)
         });
         let measured = Measured {
-            planned: (self.count() + self.planned.len() as u64).saturating_sub(self.matrix.runs),
+            seconds: self.seconds,
             has_find: self.new_finds() > 0,
             election_ms,
             response_ms: self.response_ms,
             kinds: Kind::ALL.into_iter().filter(|kind| self.kinds.contains(kind.word())).collect(),
             episodes,
-            chosen: &mut self.chosen,
+        };
+        let history = History {
+            runs: self.count() + self.planned.len() as u64,
+            pending: self.planned.iter().flat_map(|plan| plan.pairs.clone()).collect(),
+            coverage: &mut self.coverage,
+            efforts: &mut self.efforts,
             reach: &self.reach,
         };
-        (measured, &mut self.matrix, self.planned.iter().flat_map(|it| it.pairs.clone()).collect())
+        (measured, history)
     }
 
     /// Takes in what a run has shown in so many seconds of faults. Returns the number of new
@@ -204,13 +229,13 @@ impl State {
             self.situations.entry(situation.clone()).or_insert((self.seconds, 0)).1 += 1;
         }
         let with_moves = plan.moves.iter().filter(|_| plan.pairs.is_empty());
-        for (episode, (moves, came)) in with_moves.zip(&shown.episodes).enumerate() {
-            for name in moves {
-                let is_reached = *came && shown.has_seen(episode, moves::message_of(name));
-                let (made, complete) = self.moves.entry(name.clone()).or_default();
-                (*made, *complete) = (*made + 1, *complete + u64::from(is_reached));
-            }
+        for (moves, came) in with_moves.zip(&shown.episodes) {
             self.learn_reach(plan, moves, *came);
+        }
+        for ((goals, names), seconds) in plan.goals.iter().zip(&plan.moves).zip(&shown.seconds) {
+            for goal in goals {
+                self.efforts.learn(goal, names.len(), *seconds);
+            }
         }
         self.kinds.extend(shown.kinds.iter().map(|kind| kind.word().to_owned()));
         self.episodes += shown.episodes.len() as u64;
@@ -223,7 +248,6 @@ impl State {
 
     /// A move that has missed its situation does not count for its share, and is made again.
     fn learn_reach(&mut self, plan: &Plan, names: &[String], came: bool) {
-        let nodes = plan.scenario["cluster"]["nodes"].as_u64().unwrap_or_default();
         let all = moves::all().into_iter().chain(moves::openings::never_drawn());
         let own = all.filter(|one| names.contains(&one.name));
         // Of two moves, either may have missed.
@@ -231,9 +255,8 @@ impl State {
             let (variant, situation) = (plan.variant(), one.situation());
             let stretch = plan.stretches.get(situation).copied().unwrap_or(1);
             self.reach.learn(variant, situation, stretch, came);
-            let times = self.chosen.get_mut(&one.name).and_then(|all| all.get_mut(&nodes));
-            if let Some(times) = times.filter(|_| self.reach.is_open(variant, situation)) {
-                *times = times.saturating_sub(1);
+            if self.reach.is_open(variant, situation) {
+                self.efforts.charge(&key_of(&one.name, plan.nodes().unwrap_or_default()), -1.0);
             }
         }
     }
@@ -297,7 +320,7 @@ impl State {
     /// The program has changed, so the runs so far say nothing about it.
     pub(super) fn outdate(&mut self) {
         self.runs = [(OUTDATED.into(), self.count())].into();
-        self.matrix.outdate();
+        self.coverage.outdate();
         self.is_in_memory = false;
         self.notes.remove(IN_MEMORY);
     }

@@ -4,8 +4,9 @@
 use super::Hunt;
 use crate::editable_scenario::{EditableScenario, Time};
 use crate::finds::ViolatingRun;
+use crate::plan::Plan;
 use crate::runs::{Ended, Runs};
-use crate::space::{Plan, Space};
+use crate::space::Space;
 use crate::state::State;
 use crate::symptom::{Symptom, violated};
 use raftq_common::Error;

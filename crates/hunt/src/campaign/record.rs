@@ -2,12 +2,12 @@
 
 use super::Hunt;
 use super::confirm::NOT_REPEATED;
+use crate::coverage::Reached;
 use crate::editable_scenario::EditableScenario;
 use crate::finds::{DIRECTORIES_MAX, ViolatingRun, restarts};
-use crate::pairs::matrix::Reached;
+use crate::plan::Plan;
 use crate::runs::{Ended, write};
 use crate::situations::{self, Observations};
-use crate::space::Plan;
 use crate::state::{HELD, SUSPECTED, State, TRACED, whole_line};
 use crate::symptom::{is_about_time, violated};
 use crate::{doubts, required_disk, survey, yaml};
@@ -99,6 +99,7 @@ pub(crate) fn count(state: &mut State, plan: &Plan, ended: &Ended) -> Counted {
             let new = state.learn(plan, &shown, lasted as f64 / 1e9);
             state.learn_responses(summary.calls.iter().map(|(_, counts)| counts));
             state.learn_invariants(summary);
+            state.time_use.learn(StoredRun::at(&ended.run()).facts(), ended.lasted.as_secs_f64());
             if ended.host.is_none() {
                 state.sources.learn(summary);
             }
@@ -134,7 +135,7 @@ fn judge(
     let found = all.min_by_key(|found| state.known.has(found));
     let proven = found.as_ref().filter(|found| !found.is_unproven);
     let blamed = proven.map(|found| found.moves.as_slice()).unwrap_or_default();
-    let reached = state.matrix.learn(&plan.pairs, (&run, shown), blamed);
+    let reached = state.coverage.learn(plan, &run, shown, blamed);
     if let Some(found) = found {
         return add(state, found, violates_safety);
     }

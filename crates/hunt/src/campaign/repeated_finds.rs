@@ -1,12 +1,10 @@
-//! Each violation ends its run, so later runs skip what would only show the same find again. After
-//! a find in nodes that write no file, they skip all restarts. After a find that follows the first
-//! start, they skip that move. After a find only on the strict disk, they skip that disk. After the
-//! same find twice, and in a fifth of all runs, they skip its fault; without a fault, the moves
-//! that have led to it twice.
+//! Each violation ends its run, so later runs skip what would only show the same find again, and
+//! no more than that.
 
 use crate::blame;
 use crate::fault::Fault;
 use crate::finds::{self, ViolatingRun};
+use crate::moves::{self, openings::never_drawn};
 use crate::space::Space;
 use crate::state::State;
 use raftq_control::status::Status;
@@ -14,6 +12,9 @@ use std::collections::BTreeSet;
 
 /// A bug that has ended one run in so many keeps the hunt from others.
 const FREQUENT: u64 = 5;
+
+/// A bug that has followed so many different moves or pairs depends on none of them.
+const WIDESPREAD: usize = 4;
 
 /// Leaves out what would only show the bugs again that were found, since each ends its run.
 pub(super) fn avoid_repeats(space: &mut Space, state: &mut State, status: &mut Status) {
@@ -28,21 +29,9 @@ pub(super) fn avoid_repeats(space: &mut Space, state: &mut State, status: &mut S
     // A fault is used again when its bug has turned out not to need it.
     space.spent_faults.clear();
     for (bug, all) in finds::by_bug(&state.found) {
-        let runs = all.last().map_or(0, |found| found.run());
-        let is_frequent = all.len() > 1 && all.len() as u64 * FREQUENT >= runs;
-        let family = if bug == all[0].key() { all[0].after.as_str() } else { "" };
-        let is_strict = all.iter().all(|found| found.is_strict == Some(true));
-        let faults: &[Fault] = match Fault::named(family) {
-            Some(Fault::FirstStart) => &[Fault::FirstStart],
-            _ if is_strict => &[Fault::StrictDisk],
-            _ if is_frequent => blame::faults_of(family),
-            _ => &[],
-        };
+        let (faults, names) = to_avoid(&bug, &all);
         let mut left_out = space.leave_out_faults(faults);
-        let moves = all.iter().flat_map(|found| &found.moves).filter(|_| is_frequent);
-        let is_repeated = |name: &&String| moves.clone().filter(|it| it == name).count() > 1;
-        let repeated = moves.clone().filter(is_repeated).filter(|_| family.is_empty());
-        left_out.extend(repeated.filter(|name| space.spent.insert((*name).clone())).cloned());
+        left_out.extend(names.into_iter().filter(|name| space.spent.insert(name.clone())));
         if !left_out.is_empty() {
             let all = state.left_out.entry(bug.clone()).or_default();
             let earlier = note_on(&bug, all);
@@ -57,7 +46,63 @@ pub(super) fn avoid_repeats(space: &mut Space, state: &mut State, status: &mut S
     }
 }
 
+/// The faults, and the moves and pairs, that lead to the bug of these runs.
+fn to_avoid(bug: &str, all: &[&ViolatingRun]) -> (&'static [Fault], BTreeSet<String>) {
+    let runs = all.last().map_or(0, |found| found.run());
+    let is_frequent = all.len() > 1 && all.len() as u64 * FREQUENT >= runs;
+    let episodes: BTreeSet<_> = all.iter().map(|found| &found.moves).collect();
+    let family = if bug == all[0].key() { all[0].after.as_str() } else { "" };
+    let faults: &[Fault] = match Fault::named(family) {
+        Some(Fault::FirstStart) => &[Fault::FirstStart],
+        _ if !is_frequent || episodes.len() < WIDESPREAD => &[],
+        _ if all.iter().all(|found| found.is_strict == Some(true)) => &[Fault::StrictDisk],
+        _ => blame::faults_of(family),
+    };
+    // A move has many variations, and a pair has few. Of several pairs, the last came just before.
+    let moves: BTreeSet<_> =
+        moves::all().into_iter().chain(never_drawn()).map(|one| one.name).collect();
+    let names = all.iter().flat_map(|found| &found.moves);
+    let is_repeated = |name: &&String| names.clone().filter(|other| other == name).count() > 1;
+    let repeated = names.clone().filter(is_repeated).filter(|_| is_frequent);
+    let pairs = all.iter().filter_map(|found| found.moves.last());
+    let pairs = pairs.filter(|name| !moves.contains(*name) && name.contains(" at "));
+    (faults, repeated.chain(pairs).cloned().collect())
+}
+
 fn note_on(bug: &str, left_out: &BTreeSet<String>) -> String {
     let names: Vec<&str> = left_out.iter().map(String::as_str).collect();
     format!("to get past `{bug}`, later runs left out {}", names.join(", "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// After a violation in each of the first runs, which have followed these moves or pairs.
+    fn avoided(names: &[&str]) -> (&'static [Fault], Vec<String>) {
+        let run = |(number, name): (u64, &&str)| ViolatingRun {
+            name: format!("{number}-durable"),
+            checks: "durable".into(),
+            after: "kill".into(),
+            moves: vec![(*name).into()],
+            ..ViolatingRun::default()
+        };
+        let all: Vec<_> = (1..).zip(names).map(run).collect();
+        let (faults, names) = to_avoid(&all[0].key(), &Vec::from_iter(&all));
+        (faults, names.into_iter().collect())
+    }
+
+    #[test]
+    fn a_pair_is_avoided_at_once_and_a_move_after_its_second_find() {
+        let (pair, one) = ("kill at a restart", "crash at snapshot");
+        assert_eq!(avoided(&[pair, one]), (&[][..], vec![pair.into()]));
+        assert_eq!(avoided(&[one, one]), (&[][..], vec![one.into()]));
+    }
+
+    #[test]
+    fn a_fault_is_avoided_only_if_the_bug_follows_it_everywhere() {
+        let all = ["kill at a restart", "kill at a leader", "kill often", "end all nodes"];
+        assert_eq!(avoided(&all[..3]).0, []);
+        assert!(avoided(&all).0.contains(&Fault::Kill));
+    }
 }

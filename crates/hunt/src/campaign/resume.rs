@@ -3,10 +3,10 @@
 use super::Hunt;
 use crate::find_file::FindFile;
 use crate::finds::{self, ViolatingRun};
+use crate::plan::Plan;
 use crate::retest::tally::Verdict;
 use crate::retest::{Effort, Other};
 use crate::runs::{Ended, Runs};
-use crate::space::Plan;
 use crate::state::State;
 use raftq_common::Error;
 use raftq_common::clock::interrupted;

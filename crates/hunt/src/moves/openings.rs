@@ -10,11 +10,17 @@ use super::{
     ASK_AGAIN, CATCH_UP, COMPACTED, HALVES, LEADS_AGAIN, Move, REPLACE, RETURN, SLOW_ELECTION,
     audits, links, members, messages, nodes,
 };
+use crate::loads::Traffic::{self, Busy, Light, Usual};
+use crate::setup::{Clients, Disks, Setup};
 use raftq_core::wire::Kind;
 use std::collections::BTreeSet;
 
-/// The last run with openings.
-pub(in super::super) const LAST_RUN: u64 = 12;
+/// One of the first runs of a hunt.
+pub(crate) struct Opening {
+    pub(crate) setup: Setup,
+    /// Without any, its moves are drawn.
+    pub(crate) moves: Vec<Move>,
+}
 
 /// The name of the move that has to be the first of its run.
 const POWER_AT_START: &str = "cut the power after the first start";
@@ -29,78 +35,120 @@ pub(in super::super) fn after_members() -> Move {
     Move::new("let each node lead", 0.0, audits::each_leads)
 }
 
-/// The moves of the first episodes of a hunt's n-th run, from 0. The first runs are under way at
-/// the same time, and each has its own cluster (`space.rs`).
-pub(in super::super) fn of_run(run: u64) -> Vec<Move> {
+/// They are begun in this order, and several are under way at a time.
+pub(crate) fn all() -> Vec<Opening> {
+    use Disks::{Default, Shared, Strict};
     let new = |name, write| Move::new(name, 0.0, write);
     let with_snapshot = |name, write| Move { needs_snapshot: true, ..new(name, write) };
-    match run {
+    let remove = || new("remove members during a cut", members::remove_during_cut);
+    let return_later = || new(RETURN, audits::return_later);
+    let hold_vote =
+        || new("hold vote_answer", |it| messages::hold(it, MessageTarget::Of(Kind::VoteResponse)));
+    let hand_over: Named = ("hand over", |it| {
+        nodes::hand_over_and_lose(it, false, nodes::IsolatedNode::OldLeader);
+    });
+    let hold_response: Named = ("hold append_answer", |it| {
+        messages::hold(it, MessageTarget::Of(Kind::AppendResponse));
+    });
+    vec![
         // It ends soon, and has measured an election then.
-        0 => vec![new("depose the leader", depose)],
-        // This run has the most writes.
-        1 => twice(&[("kill often", nodes::kill_often)]),
-        2 => vec![new("remove members during a cut", members::remove_during_cut)],
-        3 => vec![
-            new("lose all that is not synced", lose_unsynced),
-            new(messages::RESTART_VOTER, |it| messages::restart_voter_after(it, true)),
-            new("remove members during a cut", members::remove_during_cut),
-            new("let a node stand that is behind", stale_candidate),
-            new(messages::RESTART_VOTER, |it| messages::restart_voter_after(it, false)),
-        ],
-        4 => vec![
-            new(HALVES, links::split_in_halves),
-            new(ASK_AGAIN, audits::ask_voter_again),
-            new(RETURN, audits::return_later),
-        ],
-        // This run has the strict disk.
-        5 => vec![
-            new("lose all that is not synced", lose_unsynced_snapshots),
-            new(nodes::TO_ABSENT, nodes::hand_over_to_absent),
-            with_snapshot(CATCH_UP, audits::catch_up_later),
-            with_snapshot("crash at snapshot", restart_at_snapshot),
-        ],
-        // A stale read needs the usual rates, which this run has.
-        6 => twice(&[
-            ("hand over", |it| {
-                nodes::hand_over_and_lose(it, false, nodes::IsolatedNode::OldLeader);
-            }),
-            ("hold append_answer", |it| {
-                messages::hold(it, MessageTarget::Of(Kind::AppendResponse));
-            }),
-            ("hand over", |it| {
-                nodes::hand_over_and_lose(it, false, nodes::IsolatedNode::OldLeader);
-            }),
-        ]),
-        7 => vec![
-            new("late append_entries", |it| messages::late(it, Kind::Append, Meanwhile::Appends)),
-            new(RETURN, audits::return_later),
-            new("late append_entries", |it| {
-                messages::late(it, Kind::Append, Meanwhile::Compaction);
-            }),
-            new(RETURN, audits::return_later),
-        ],
-        8 => twice(&[(SLOW_ELECTION, links::slow_election)]),
-        9 => twice(&[
-            (LEADS_AGAIN, |it| links::leader_returns_with(it, true)),
-            (LEADS_AGAIN, |it| links::leader_returns_with(it, false)),
-        ]),
-        11 => vec![
-            new(COMPACTED, audits::after_compaction),
-            new("hold vote_answer", |it| messages::hold(it, MessageTarget::Of(Kind::VoteResponse))),
-            with_snapshot("late snapshot", |it| {
-                messages::late(it, Kind::Snapshot, Meanwhile::Appends);
-            }),
-            new("hold vote_answer", |it| messages::hold(it, MessageTarget::Of(Kind::VoteResponse))),
-        ],
-        LAST_RUN => twice(&[(REPLACE, members::replace_slowly)]),
-        _ => Vec::new(),
-    }
+        compacting(3, Strict, Usual, vec![new("depose the leader", depose)]),
+        plain(3, Shared, Busy, twice(&[("kill often", nodes::kill_often)])),
+        plain(5, Shared, Light, vec![remove()]),
+        plain(
+            3,
+            Default,
+            Usual,
+            vec![
+                new("lose all that is not synced", lose_unsynced),
+                new(messages::RESTART_VOTER, |it| messages::restart_voter_after(it, true)),
+                remove(),
+                new("let a node stand that is behind", stale_candidate),
+                new(messages::RESTART_VOTER, |it| messages::restart_voter_after(it, false)),
+            ],
+        ),
+        compacting(
+            4,
+            Shared,
+            Light,
+            vec![
+                new(HALVES, links::split_in_halves),
+                new(ASK_AGAIN, audits::ask_voter_again),
+                return_later(),
+            ],
+        ),
+        compacting(
+            3,
+            Strict,
+            Light,
+            vec![
+                new("lose all that is not synced", lose_unsynced_snapshots),
+                new(nodes::TO_ABSENT, nodes::hand_over_to_absent),
+                with_snapshot(CATCH_UP, audits::catch_up_later),
+                with_snapshot("crash at snapshot", restart_at_snapshot),
+            ],
+        ),
+        // A stale read needs the usual rates.
+        compacting(3, Shared, Usual, twice(&[hand_over, hold_response, hand_over])),
+        plain(
+            3,
+            Shared,
+            Light,
+            vec![
+                new("late append_entries", |it| {
+                    messages::late(it, Kind::Append, Meanwhile::Appends);
+                }),
+                return_later(),
+                new("late append_entries", |it| {
+                    messages::late(it, Kind::Append, Meanwhile::Compaction);
+                }),
+                return_later(),
+            ],
+        ),
+        compacting(5, Default, Light, twice(&[(SLOW_ELECTION, links::slow_election)])),
+        plain(
+            5,
+            Shared,
+            Usual,
+            twice(&[
+                (LEADS_AGAIN, |it| links::leader_returns_with(it, true)),
+                (LEADS_AGAIN, |it| links::leader_returns_with(it, false)),
+            ]),
+        ),
+        plain(2, Strict, Light, Vec::new()),
+        compacting(
+            3,
+            Shared,
+            Light,
+            vec![
+                new(COMPACTED, audits::after_compaction),
+                hold_vote(),
+                with_snapshot("late snapshot", |it| {
+                    messages::late(it, Kind::Snapshot, Meanwhile::Appends);
+                }),
+                hold_vote(),
+            ],
+        ),
+        compacting(3, Shared, Usual, twice(&[(REPLACE, members::replace_slowly)])),
+    ]
+}
+
+fn plain(nodes: u8, disks: Disks, traffic: Traffic, moves: Vec<Move>) -> Opening {
+    let clients = Clients::Shared(traffic);
+    Opening { setup: Setup { nodes, has_snapshots: false, disks, clients }, moves }
+}
+
+/// Its nodes make frequent snapshots.
+fn compacting(nodes: u8, disks: Disks, traffic: Traffic, moves: Vec<Move>) -> Opening {
+    let Opening { setup, moves } = plain(nodes, disks, traffic, moves);
+    Opening { setup: Setup { has_snapshots: true, ..setup }, moves }
 }
 
 /// The openings that are no ordinary moves, and so are not drawn later.
 pub(in super::super) fn never_drawn() -> impl Iterator<Item = Move> {
     let mut names: BTreeSet<String> = super::all().into_iter().map(|it| it.name).collect();
-    (0..=LAST_RUN).flat_map(of_run).filter(move |it| names.insert(it.name.clone()))
+    let moves = all().into_iter().flat_map(|opening| opening.moves);
+    moves.filter(move |one| names.insert(one.name.clone()))
 }
 
 /// The name of a move, and its steps.

@@ -10,13 +10,13 @@ use serde::{Deserialize, Serialize};
 /// One pair in the plan of a run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Attempt {
-    pub(super) situation: String,
+    pub(crate) situation: String,
     /// The file point within that situation, if it aims at one.
-    pub(super) point: Option<String>,
-    pub(super) fault: String,
-    pub(super) episode: usize,
-    pub(super) situation_shown_by: Evidence,
-    pub(super) fault_shown_by: Evidence,
+    pub(crate) point: Option<String>,
+    pub(crate) fault: String,
+    pub(crate) episode: usize,
+    pub(crate) situation_shown_by: Evidence,
+    pub(crate) fault_shown_by: Evidence,
 }
 
 impl Attempt {
@@ -41,8 +41,8 @@ impl Attempt {
         self.situation == Situation::Lease.name()
     }
 
-    /// Its row in the matrix.
-    pub(super) fn row(&self) -> &str {
+    /// Its row in the coverage.
+    pub(crate) fn row(&self) -> &str {
         self.point.as_ref().unwrap_or(&self.situation)
     }
 
@@ -55,7 +55,7 @@ impl Attempt {
 }
 
 /// The planned pairs, and those at further points that sweeps have come upon.
-pub(super) fn with_unplanned(planned: &[Attempt], facts: &[TimedFact]) -> Vec<Attempt> {
+pub(crate) fn with_unplanned(planned: &[Attempt], facts: &[TimedFact]) -> Vec<Attempt> {
     let episodes = planned.chunk_by(|a, b| a.episode == b.episode);
     let made = episodes.flat_map(|pairs| pairs[0].at_ended_points(facts));
     planned.iter().cloned().chain(made.filter(|it| !planned.contains(it))).collect()

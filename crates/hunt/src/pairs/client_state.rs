@@ -7,7 +7,7 @@ use raftq_results::stored_run::StoredRun;
 use std::collections::BTreeMap;
 
 /// Whether the histories show a situation at this time. Those that need no client are always shown.
-pub(super) fn shows(run: &StoredRun<'_>, situation: &str, at: u64) -> bool {
+pub(crate) fn shows(run: &StoredRun<'_>, situation: &str, at: u64) -> bool {
     let is_in = match situation {
         _ if situation == Situation::Watch.name() => has_watch_at_each_node,
         _ if situation == Situation::Lease.name() => has_lease,

@@ -10,7 +10,7 @@ use crate::step::{Action, Event, Nodes, Packets, Step, Wait};
 const LONG_CUT_MS: u64 = 7_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Disturbance {
+pub(crate) enum Disturbance {
     /// The situation takes its course, and its file operations are traced.
     Trace,
     Kill,
@@ -64,7 +64,7 @@ impl Disturbance {
     ];
 
     /// The faults at a file point.
-    pub(super) const AT_POINTS: [Self; 8] = [
+    pub(crate) const AT_POINTS: [Self; 8] = [
         Self::Kill,
         Self::PowerFailure,
         Self::FailedWrite,
@@ -76,21 +76,21 @@ impl Disturbance {
     ];
 
     /// The faults in a situation.
-    pub(super) fn all() -> impl Iterator<Item = Self> {
+    pub(crate) fn all() -> impl Iterator<Item = Self> {
         Self::ALL.into_iter().map(|(one, _)| one).filter(|it| *it != Self::Snapshot)
     }
 
-    pub(super) const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         Self::ALL[self as usize].1
     }
 
     /// Whether it ends the node at once.
-    pub(super) const fn is_crash(self) -> bool {
+    pub(crate) const fn is_crash(self) -> bool {
         matches!(self, Self::Kill | Self::PowerFailure | Self::TornWrite)
     }
 
     /// Whether it makes the node rewrite its files, which it may be doing already.
-    pub(super) const fn is_procedure(self) -> bool {
+    pub(crate) const fn is_procedure(self) -> bool {
         matches!(self, Self::Compact | Self::Defragment | Self::Snapshot)
     }
 

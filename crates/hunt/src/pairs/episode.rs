@@ -19,7 +19,7 @@ const UNPLANNED_MAX: usize = 20;
 
 /// What an episode does in its situation.
 #[derive(Clone, Debug)]
-pub(super) enum Aim {
+pub(crate) enum Aim {
     /// One fault after the other.
     Faults(Vec<Disturbance>),
     /// One fault while the node is held at a file point.
@@ -32,7 +32,7 @@ pub(super) enum Aim {
 
 impl Aim {
     /// One fault at one file point.
-    pub(super) fn at(fault: Disturbance, point: FilePoint) -> Self {
+    pub(crate) fn at(fault: Disturbance, point: FilePoint) -> Self {
         match fault {
             Disturbance::FailedWrite => Self::Errors(vec![point]),
             _ => Self::AtPoint(fault, point),
@@ -50,7 +50,7 @@ impl Aim {
 }
 
 /// Adds the steps of the episode with this index.
-pub(super) fn write(
+pub(crate) fn write(
     script: &mut Script<'_>,
     episode: usize,
     situation: Situation,

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 /// An event of the step with this name.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum Evidence {
+pub(crate) enum Evidence {
     /// What it waits for has come.
     Came(String),
     /// It has acted on a packet or a node.
@@ -28,7 +28,7 @@ pub(super) enum Evidence {
 }
 
 impl Evidence {
-    pub(super) fn events<'f>(&self, facts: &'f [TimedFact]) -> impl Iterator<Item = &'f TimedFact> {
+    pub(crate) fn events<'f>(&self, facts: &'f [TimedFact]) -> impl Iterator<Item = &'f TimedFact> {
         let (Self::Came(step)
         | Self::Acted(step)
         | Self::UnderWay(step)
@@ -40,14 +40,14 @@ impl Evidence {
     }
 
     /// When its step was taken, if at all.
-    pub(super) fn begun(&self, facts: &[TimedFact]) -> Option<u64> {
+    pub(crate) fn begun(&self, facts: &[TimedFact]) -> Option<u64> {
         self.events(facts).next().map(|it| match it.fact {
             Fact::Waited { took_ns, .. } => it.run_ns.saturating_sub(took_ns),
             _ => it.run_ns,
         })
     }
 
-    pub(super) fn is_in(&self, facts: &[TimedFact], fault_ns: u64) -> bool {
+    pub(crate) fn is_in(&self, facts: &[TimedFact], fault_ns: u64) -> bool {
         self.events(facts).any(|TimedFact { fact, run_ns, .. }| {
             let is_done = matches!(fact, Fact::Done { undo: false, failed: false, .. });
             match self {
@@ -70,7 +70,7 @@ impl Evidence {
     }
 
     /// The file operations that its step has traced, in the order of their first occurrence.
-    pub(super) fn traced(&self, facts: &[TimedFact]) -> Vec<FileOperation> {
+    pub(crate) fn traced(&self, facts: &[TimedFact]) -> Vec<FileOperation> {
         self.events(facts)
             .filter_map(|event| event.fact.disk())
             .flat_map(DiskReport::traced)

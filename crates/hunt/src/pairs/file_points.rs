@@ -14,7 +14,7 @@ const OPERATIONS_MAX: usize = 500;
 const MISSES_MAX: u32 = 2;
 
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(super) struct FilePoints(Vec<(FileOperation, BTreeMap<String, Sightings>)>);
+pub(crate) struct FilePoints(Vec<(FileOperation, BTreeMap<String, Sightings>)>);
 
 /// One operation in one situation.
 #[derive(Clone, Copy, Default, Serialize, Deserialize)]
@@ -22,14 +22,14 @@ struct Sightings {
     missed: u32,
 }
 
-/// The row of a point in the matrix.
-pub(super) fn row_of(point: &FilePoint, situation: &str) -> String {
+/// The row of a point in the coverage.
+pub(crate) fn row_of(point: &FilePoint, situation: &str) -> String {
     let FileOperation { operation, files } = &point.file;
     format!("{} {} of '{files}' at {situation}", point.side(), operation.word())
 }
 
 impl FilePoints {
-    pub(super) fn add(&mut self, file: &FileOperation, situation: &str) {
+    pub(crate) fn add(&mut self, file: &FileOperation, situation: &str) {
         if self.0.len() < OPERATIONS_MAX && self.0.iter().all(|it| it.0 != *file) {
             self.0.push((file.clone(), BTreeMap::new()));
         }
@@ -37,13 +37,13 @@ impl FilePoints {
     }
 
     /// Notes that an operation was awaited in vain.
-    pub(super) fn miss(&mut self, file: &FileOperation, situation: &str) {
+    pub(crate) fn miss(&mut self, file: &FileOperation, situation: &str) {
         if let Some(own) = self.sightings(file, situation) {
             own.missed = own.missed.saturating_add(1);
         }
     }
 
-    pub(super) fn was_missed(&self, file: &FileOperation) -> bool {
+    pub(crate) fn was_missed(&self, file: &FileOperation) -> bool {
         self.0.iter().any(|it| it.0 == *file && it.1.values().any(|own| own.missed > 0))
     }
 
@@ -51,19 +51,19 @@ impl FilePoints {
         Some(self.0.iter_mut().find(|it| it.0 == *file)?.1.entry(situation.into()).or_default())
     }
 
-    pub(super) fn all(&self) -> impl Iterator<Item = FilePoint> {
+    pub(crate) fn all(&self) -> impl Iterator<Item = FilePoint> {
         self.0.iter().flat_map(|(file, _)| file.points())
     }
 
     /// The situations in which an operation was seen.
-    pub(super) fn seen_in(&self, file: &FileOperation) -> Vec<Situation> {
+    pub(crate) fn seen_in(&self, file: &FileOperation) -> Vec<Situation> {
         let seen = self.0.iter().find(|it| it.0 == *file).map(|it| &it.1);
         Situation::all().filter(|at| seen.is_some_and(|it| it.contains_key(at.name()))).collect()
     }
 
     /// The situations in which an operation gets a fault. What matters for a second procedure is
     /// the first one, whatever else has the same operation.
-    pub(super) fn ways_for(&self, file: &FileOperation, fault: Disturbance) -> Vec<Situation> {
+    pub(crate) fn ways_for(&self, file: &FileOperation, fault: Disturbance) -> Vec<Situation> {
         let usual = self.ways_to(file);
         let is_way = |at: &Situation| usual.contains(at) || (fault.is_procedure() && at.rewrites());
         self.seen_in(file).into_iter().filter(is_way).collect()

@@ -6,18 +6,15 @@
 //! disturbance.rs   what each fault does to a node in it
 //! episode.rs       the steps of some pairs;  attempt.rs  one of them in a run
 //! evidence.rs      whether a run has reached a pair;  client_state.rs  its watches and leases
-//! matrix.rs        what all runs have reached;  file_points.rs  the operations that they have seen
-//! choice.rs        which pairs come next
+//! file_points.rs   the operations that runs have seen
 //! names.rs         what `--moves` calls them
 //! ```
 
 pub(super) mod attempt;
-pub(super) mod choice;
-mod client_state;
-mod disturbance;
-mod episode;
+pub(super) mod client_state;
+pub(super) mod disturbance;
+pub(super) mod episode;
 pub(super) mod evidence;
-mod file_points;
-pub(super) mod matrix;
+pub(super) mod file_points;
 pub(super) mod names;
 pub(super) mod situation;

@@ -8,7 +8,7 @@ const AT_DISK: &str = "end nodes at a sync or rename";
 
 /// The name of a pair, and that of the released move that it stands for. Without a situation, it is
 /// that of all file points.
-pub(super) fn of(situation: Option<Situation>, fault: Disturbance) -> Vec<String> {
+pub(crate) fn of(situation: Option<Situation>, fault: Disturbance) -> Vec<String> {
     use Disturbance::{Cut, Kill, Loss, OneWay, PowerFailure};
     use Situation::{Compaction, Defragmentation, Follower, Leader, Learner, Message};
     let released = match (situation, fault) {

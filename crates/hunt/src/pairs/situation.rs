@@ -15,7 +15,7 @@ const SLOW_DISK_MS: std::ops::Range<u64> = 3..15;
 const SLOW_LINK_MBITS: [u8; 2] = [2, 8];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Situation {
+pub(crate) enum Situation {
     Follower,
     Leader,
     Restart,
@@ -52,7 +52,7 @@ pub(super) struct Scene {
 
 impl Situation {
     /// Those that take the least time come first.
-    pub(super) fn all() -> impl Iterator<Item = Self> {
+    pub(crate) fn all() -> impl Iterator<Item = Self> {
         let states = [
             Self::Follower,
             Self::Leader,
@@ -74,7 +74,7 @@ impl Situation {
         states.into_iter().chain(messages.map(Self::Message))
     }
 
-    pub(super) fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Follower => "a follower",
             Self::Leader => "a leader",
@@ -95,8 +95,13 @@ impl Situation {
         }
     }
 
+    /// The name of the planner's goal for the faults in it.
+    pub(crate) fn goal(self) -> String {
+        format!("faults at {}", self.name())
+    }
+
     /// The message without which it has not come.
-    pub(super) const fn message(self) -> Option<Kind> {
+    pub(crate) const fn message(self) -> Option<Kind> {
         match self {
             Self::SnapshotReceiver | Self::SnapshotSender => Some(Kind::Snapshot),
             Self::Message(target) => target.kind(),
@@ -106,7 +111,7 @@ impl Situation {
 
     /// Its share of the episodes. Messages also have moves of their own, watches and leases occur
     /// in the other situations too, and two voters survive no fault.
-    pub(super) const fn weight(self, nodes: u64) -> f64 {
+    pub(crate) const fn weight(self, nodes: u64) -> f64 {
         match self {
             Self::Message(_) | Self::Watch | Self::Lease => 0.15,
             Self::Learner | Self::MemberChange if nodes < 4 => 0.01,
@@ -116,7 +121,7 @@ impl Situation {
 
     /// How many faults follow each other in an episode. Only some situations outlast a fault, and
     /// one that takes long to bring about is used for more.
-    pub(super) const fn faults_at_once(self) -> usize {
+    pub(crate) const fn faults_at_once(self) -> usize {
         match self {
             Self::Learner => 11,
             Self::Follower | Self::Leader | Self::Watch | Self::Lease => 4,
@@ -125,13 +130,13 @@ impl Situation {
     }
 
     /// Whether a node enters it again when it is restarted in it.
-    pub(super) const fn resumes(self) -> bool {
+    pub(crate) const fn resumes(self) -> bool {
         use Situation::{Compaction, Defragmentation, Follower, Restart, SnapshotReceiver};
         matches!(self, Follower | Restart | Compaction | Defragmentation | SnapshotReceiver)
     }
 
     /// Whether it is a procedure that replaces the files of its node.
-    pub(super) const fn rewrites(self) -> bool {
+    pub(crate) const fn rewrites(self) -> bool {
         matches!(self, Self::Compaction | Self::Defragmentation | Self::SnapshotReceiver)
     }
 

@@ -28,7 +28,8 @@ impl State {
         );
         if self.new_finds() == 0 && self.episodes > 0 {
             let made: Vec<_> = self
-                .moves
+                .coverage
+                .moves()
                 .iter()
                 .map(|(name, it)| format!("{name} ({} of {})", it.1, it.0))
                 .collect();
@@ -40,7 +41,8 @@ impl State {
             let untested = whole_line(&untested.collect::<Vec<_>>().join(", "));
             lines.extend((!untested.is_empty()).then(|| format!("Never tested: {untested}")));
         }
-        lines.extend(self.matrix.lines());
+        lines.extend(self.coverage.lines());
+        lines.extend(self.progress_lines());
         lines.extend(self.reach.unreachable().iter().map(|it| format!("Not reachable: {it}")));
         let unmatched = whole_line(&self.known.unmatched(&self.found).join(", "));
         if self.new_finds() > 0 && !unmatched.is_empty() {
@@ -73,6 +75,13 @@ impl State {
         lines.push(format!("\nThe same command goes on with this hunt, which is in {out}"));
         lines.extend((self.count() > 0).then(|| format!("  page      {out}/hunt.html")));
         lines.join("\n") + "\n"
+    }
+
+    /// How much of the search is done, and where the time has gone.
+    pub(crate) fn progress_lines(&self) -> Vec<String> {
+        let progress =
+            self.coverage.progress(&self.efforts, self.seconds).filter(|_| self.episodes > 0);
+        progress.into_iter().chain(self.time_use.line()).map(|line| whole_line(&line)).collect()
     }
 
     /// The lines about one find, of which these are the runs.

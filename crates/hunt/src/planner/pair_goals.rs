@@ -1,19 +1,22 @@
-//! Chooses the pairs of the next episode: those that were reached least often.
+//! The pairs that a cluster allows, and their episodes. Within a goal, the pairs come first that
+//! were reached least often.
 
-use super::attempt::Attempt;
-use super::disturbance::Disturbance;
-use super::episode::{self, Aim};
-use super::file_points::row_of;
-use super::matrix::Matrix;
-use super::names;
-use super::situation::Situation;
+use super::episode::Episode;
+use super::{Goals, MoveSelection, Place};
+use crate::coverage::Coverage;
 use crate::fault;
-use crate::move_choice::{Episode, MoveSelection};
+use crate::pairs::attempt::Attempt;
+use crate::pairs::disturbance::Disturbance;
+use crate::pairs::episode::{self, Aim};
+use crate::pairs::file_points::row_of;
+use crate::pairs::names;
+use crate::pairs::situation::Situation;
+use crate::picker::{Candidate, Efforts};
 use crate::script::{ClusterProfile, Script};
 use fastrand::Rng;
 use raftq_common::file_operations::FilePoint;
 use raftq_common::host_fault::Operation;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The most file points at which one sweep aims.
 const POINTS_MAX: usize = 40;
@@ -27,16 +30,40 @@ const TRACE_MISSES: u32 = 2;
 /// The most operations that fail in one episode.
 const ERRORS_MAX: usize = 6;
 
-/// The share of the episodes for crashes at file points: while some had no kill, while some had no
-/// other crash, and after that.
-const CRASH_SHARES: [f64; 3] = [0.6, 0.2, 0.05];
+/// The weight of crashes at file points: while some had no kill, while some had no other crash, and
+/// after that. All situations together have about 15.
+const CRASH_WEIGHTS: [f64; 3] = [16.0, 3.0, 0.7];
 
-/// The share of the remaining episodes for other faults at file points.
-const POINT_SHARE: f64 = 0.3;
+/// The weight of the other faults at file points.
+const POINT_WEIGHT: f64 = 6.5;
 
-pub(crate) struct PairPicker<'s> {
+/// The most weight of a situation that has had all its faults, so that the others catch up.
+const REPEAT_WEIGHT: f64 = 0.03;
+
+/// The weight of a situation that may only be traced.
+const TRACE_WEIGHT: f64 = 0.001;
+
+#[derive(Clone, Copy)]
+pub(crate) enum PairGoal {
+    Faults(Situation),
+    /// With an index in `CRASH_WEIGHTS`.
+    CrashesAtPoints(usize),
+    OthersAtPoints,
+}
+
+impl PairGoal {
+    fn key(self) -> String {
+        match self {
+            Self::Faults(at) => at.goal(),
+            Self::CrashesAtPoints(stage) => format!("crashes at file points, stage {stage}"),
+            Self::OthersAtPoints => "other faults at file points".into(),
+        }
+    }
+}
+
+pub(crate) struct PairGoals<'s> {
     profile: &'s ClusterProfile,
-    matrix: &'s Matrix,
+    coverage: &'s Coverage,
     /// The pairs of runs that have no result yet, including this one.
     pending: Vec<Attempt>,
     /// What is possible and selected.
@@ -52,23 +79,24 @@ struct AtPoint {
     row: String,
 }
 
-impl<'s> PairPicker<'s> {
-    /// Notes in the matrix which pairs are not possible.
+impl<'s> PairGoals<'s> {
+    /// Notes in the coverage which pairs are not possible. Those in `spent` are left out.
     pub(crate) fn new(
         profile: &'s ClusterProfile,
         choice: &MoveSelection,
-        matrix: &'s mut Matrix,
+        spent: &BTreeSet<String>,
+        coverage: &'s mut Coverage,
         pending: Vec<Attempt>,
     ) -> Self {
-        let is_named = |at, fault| names::of(at, fault).iter().any(|it| choice.includes_name(it));
+        let is_named = |at, fault| names::of(at, fault).iter().any(|it| choice.includes(it));
         let wants_points = Disturbance::AT_POINTS.into_iter().any(|it| {
             is_named(None, it)
                 && obstacle(profile, Situation::Follower, Aim::Faults(vec![it])).is_none()
         });
-        let known = matrix.points.clone();
+        let known = coverage.points.clone();
         let mut admits =
             |row: &str, fault: Disturbance, why_not: Option<String>, is_selected: bool| {
-                let cell = matrix.cell_mut(row, fault.name());
+                let cell = coverage.cell_mut(row, fault.name());
                 let why_not = why_not.or_else(|| (!is_selected).then(|| "not in --moves".into()));
                 let is_possible = why_not.is_none();
                 if cell.missed == 0 {
@@ -81,6 +109,7 @@ impl<'s> PairPicker<'s> {
             let is_needed = wants_points && fault == Disturbance::Trace;
             let why_not = obstacle(profile, at, Aim::Faults(vec![fault]));
             admits(at.name(), fault, why_not, is_needed || is_named(Some(at), fault))
+                && !spent.contains(&format!("{} at {}", fault.name(), at.name()))
         });
         let (pairs, mut points) = (pairs.collect(), Vec::new());
         let faults = |it: FilePoint| Disturbance::AT_POINTS.map(|fault| (it.clone(), fault));
@@ -89,37 +118,33 @@ impl<'s> PairPicker<'s> {
                 let is_selected = is_named(None, fault) || is_named(Some(situation), fault);
                 let row = row_of(&point, situation.name());
                 let why_not = obstacle(profile, situation, Aim::at(fault, point.clone()));
-                if admits(&row, fault, why_not, is_selected) {
+                if admits(&row, fault, why_not, is_selected) && !is_spent(spent, &row, fault) {
                     points.push(AtPoint { point: point.clone(), fault, situation, row });
                 }
             }
         }
-        Self { profile, matrix, pending, pairs, points }
+        Self { profile, coverage, pending, pairs, points }
     }
 
-    /// The episode with this index, after `first` steps. `None` if no pair is possible.
-    pub(crate) fn episode(
+    fn episode(
         &mut self,
-        (index, first): (usize, usize),
+        (situation, aim): (Situation, Aim),
+        place: &Place<'_>,
         rng: &mut Rng,
-    ) -> Option<(Episode, Vec<Attempt>)> {
-        let (situation, aim) = self
-            .next_trace()
-            .or_else(|| self.maybe_at_points(rng))
-            .or_else(|| self.next_faults(rng))?;
-        let mut script = Script::new(self.profile, first, rng.u64(..));
+    ) -> Option<Episode> {
+        let mut script = Script::new(self.profile, place.first_step(), rng.u64(..));
         // A situation that does not come gets more time.
-        let (reached, missed) = self.matrix.totals(situation.name());
+        let (reached, missed) = self.coverage.totals(situation.name());
         script.stretch = if missed > reached { 2 } else { 1 };
-        let attempts = episode::write(&mut script, index, situation, aim);
-        self.pending.extend(attempts.clone());
-        let (moves, faults) = (attempts.iter().map(Attempt::name).collect(), script.used.clone());
-        Some((Episode { moves, faults, steps: script.finish()? }, attempts))
+        let pairs = episode::write(&mut script, place.earlier.len(), situation, aim);
+        self.pending.extend(pairs.clone());
+        let episode = Episode::of(script, pairs.iter().map(Attempt::name).collect())?;
+        Some(Episode { pairs, ..episode })
     }
 
     /// How often a pair has had its turn.
     fn turns(&self, row: &str, fault: Disturbance) -> usize {
-        let cell = self.matrix.cell(row, fault);
+        let cell = self.coverage.cell(row, fault);
         let pending = self.pending.iter().filter(|it| it.row() == row && it.fault == fault.name());
         usize::from(cell.reached) + usize::from(cell.missed / MISSES) + pending.count()
     }
@@ -127,7 +152,7 @@ impl<'s> PairPicker<'s> {
     /// A situation whose file operations are not known. Those that take long come first.
     fn next_trace(&self) -> Option<(Situation, Aim)> {
         let is_due = |(at, fault): &&(Situation, Disturbance)| {
-            let (reached, missed) = self.matrix.totals(at.name());
+            let (reached, missed) = self.coverage.totals(at.name());
             let may_come = reached > 0 || missed < TRACE_MISSES;
             *fault == Disturbance::Trace
                 && at.resumes()
@@ -137,43 +162,34 @@ impl<'s> PairPicker<'s> {
         self.pairs.iter().rfind(is_due).map(|(at, fault)| (*at, Aim::Faults(vec![*fault])))
     }
 
-    fn next_faults(&self, rng: &mut Rng) -> Option<(Situation, Aim)> {
-        let faults_at = |at| self.pairs.iter().filter(move |it| it.0 == at).map(|it| it.1);
-        let size = Situation::faults_at_once;
-        let due = |at: Situation| {
-            let turns: usize = faults_at(at).map(|it| self.turns(at.name(), it)).sum();
-            let (reached, missed) = self.matrix.totals(at.name());
-            // Once it has had all its faults, the others catch up.
-            let is_complete = turns >= faults_at(at).count();
-            let episodes = if is_complete { turns } else { turns / size(at) } as f64;
-            let in_vain = f64::from(missed) * if reached == 0 { 2.0 } else { 1.0 };
-            (at, (episodes + in_vain + 0.2 + rng.f64()) / at.weight(self.profile.nodes))
-        };
-        let possible = Situation::all().filter(|at| faults_at(*at).next().is_some());
-        let (at, _) = possible.map(due).min_by(|a, b| a.1.total_cmp(&b.1))?;
-        let mut faults: Vec<_> = faults_at(at).collect();
-        rng.shuffle(&mut faults);
-        let wants_trace = self.matrix.totals(at.name()).0 > 0;
-        faults.sort_by_cached_key(|it| {
-            let missed = self.matrix.cell(at.name(), *it).missed;
-            (self.turns(at.name(), *it), missed, (*it == Disturbance::Trace) != wants_trace)
-        });
-        Some((at, Aim::Faults(faults.into_iter().take(size(at)).collect())))
+    fn faults_at(&self, at: Situation) -> impl Iterator<Item = Disturbance> + Clone {
+        self.pairs.iter().filter(move |pair| pair.0 == at).map(|pair| pair.1)
     }
 
-    /// An episode at file points, if it is their turn.
-    fn maybe_at_points(&self, rng: &mut Rng) -> Option<(Situation, Aim)> {
-        let crashes = self.points.iter().filter(|it| it.fault.is_crash());
-        let open = crashes.filter(|it| self.turns(&it.row, it.fault) == 0);
-        let stage = open.map(|it| usize::from(it.fault != Disturbance::Kill)).min().unwrap_or(2);
-        let has_only_points = self.pairs.iter().all(|it| it.1 == Disturbance::Trace);
-        if rng.f64() < CRASH_SHARES[stage] {
-            self.next_crashes(rng).or_else(|| self.next_other(rng))
-        } else if rng.f64() < POINT_SHARE || has_only_points {
-            self.next_other(rng).or_else(|| self.next_crashes(rng))
+    /// `None` if no pair is possible in this situation.
+    fn weight(&self, at: Situation) -> Option<f64> {
+        let (mut faults, weight) = (self.faults_at(at), at.weight(self.profile.nodes));
+        faults.clone().next()?;
+        let (reached, missed) = self.coverage.totals(at.name());
+        Some(if faults.clone().all(|fault| fault == Disturbance::Trace) {
+            TRACE_WEIGHT
+        } else if faults.all(|fault| self.turns(at.name(), fault) > 0) {
+            weight.min(REPEAT_WEIGHT)
         } else {
-            None
-        }
+            // What is missed again and again may not occur in this system.
+            weight * f64::from(reached + 1) / f64::from(reached + missed + 1)
+        })
+    }
+
+    fn next_faults(&self, at: Situation, rng: &mut Rng) -> Aim {
+        let mut faults: Vec<_> = self.faults_at(at).collect();
+        rng.shuffle(&mut faults);
+        let wants_trace = self.coverage.totals(at.name()).0 > 0;
+        faults.sort_by_cached_key(|it| {
+            let missed = self.coverage.cell(at.name(), *it).missed;
+            (self.turns(at.name(), *it), missed, (*it == Disturbance::Trace) != wants_trace)
+        });
+        Aim::Faults(faults.into_iter().take(at.faults_at_once()).collect())
     }
 
     /// A fault that is no crash. Each takes an episode for a point or a few, so every situation
@@ -182,7 +198,8 @@ impl<'s> PairPicker<'s> {
         let mut all: Vec<_> = self.points.iter().filter(|it| !it.fault.is_crash()).collect();
         rng.shuffle(&mut all);
         let tries = |it: &AtPoint| {
-            self.turns(&it.row, it.fault) + usize::from(self.matrix.cell(&it.row, it.fault).missed)
+            self.turns(&it.row, it.fault)
+                + usize::from(self.coverage.cell(&it.row, it.fault).missed)
         };
         let mut by_pair = BTreeMap::<_, usize>::new();
         for it in &all {
@@ -197,7 +214,7 @@ impl<'s> PairPicker<'s> {
             let locks = it.fault.is_procedure()
                 && !matches!(it.point.file.operation, Operation::Write | Operation::Sync);
             // What a node does in every situation says least about this one.
-            let spread = self.matrix.points.seen_in(&it.point.file).len();
+            let spread = self.coverage.points.seen_in(&it.point.file).len();
             (tries(it), weight * episodes, weight, locks, spread)
         });
         let first = *all.first()?;
@@ -217,15 +234,15 @@ impl<'s> PairPicker<'s> {
     fn next_crashes(&self, rng: &mut Rng) -> Option<(Situation, Aim)> {
         let mut all: Vec<_> = self.points.iter().filter(|it| it.fault.is_crash()).collect();
         rng.shuffle(&mut all);
-        let missed = |it: &AtPoint| self.matrix.cell(&it.row, it.fault).missed;
+        let missed = |it: &AtPoint| self.coverage.cell(&it.row, it.fault).missed;
         let turns = |it: &AtPoint| self.turns(&it.row, it.fault);
-        let is_known = |it: &AtPoint| self.matrix.has_reached(&it.point, it.fault);
+        let is_known = |it: &AtPoint| self.coverage.has_reached(&it.point, it.fault);
         all.sort_by_cached_key(|it| {
             (turns(it), it.fault as u16 + missed(it) / 2, missed(it), is_known(it), rank(&it.point))
         });
         let first = *all.first()?;
         let (situation, fault) = (first.situation, first.fault);
-        if self.matrix.cell(&first.row, fault).reached > 0 {
+        if self.coverage.cell(&first.row, fault).reached > 0 {
             return Some((situation, Aim::AtPoint(fault, first.point.clone())));
         }
         all.retain(|it| it.fault == fault);
@@ -233,10 +250,48 @@ impl<'s> PairPicker<'s> {
         let expected: Vec<_> = own.take(POINTS_MAX).map(|it| it.point.clone()).collect();
         // A point that was missed is rare, so it is taken wherever it comes.
         let is_rare = |it: &FilePoint| {
-            self.matrix.points.was_missed(&it.file) && !self.matrix.has_reached(it, fault)
+            self.coverage.points.was_missed(&it.file) && !self.coverage.has_reached(it, fault)
         };
-        let except = self.matrix.points.all().filter(|it| !expected.contains(it) && !is_rare(it));
+        let except = self.coverage.points.all().filter(|it| !expected.contains(it) && !is_rare(it));
         Some((situation, Aim::Sweep { fault, except: except.collect(), expected }))
+    }
+}
+
+impl Goals for PairGoals<'_> {
+    type Goal = PairGoal;
+
+    fn first(&mut self, place: &Place<'_>, rng: &mut Rng) -> Option<Episode> {
+        self.episode(self.next_trace().filter(|_| place.has_room)?, place, rng)
+    }
+
+    fn candidates(&self) -> Vec<Candidate<PairGoal>> {
+        let situations =
+            Situation::all().filter_map(|at| Some((PairGoal::Faults(at), self.weight(at)?)));
+        let stage = |it: &AtPoint| match self.turns(&it.row, it.fault) {
+            0 => usize::from(it.fault != Disturbance::Kill),
+            _ => 2,
+        };
+        let stage = self.points.iter().filter(|it| it.fault.is_crash()).map(stage).min();
+        let crashes = stage.map(|stage| (PairGoal::CrashesAtPoints(stage), CRASH_WEIGHTS[stage]));
+        let has_others = self.points.iter().any(|it| !it.fault.is_crash());
+        let others = has_others.then_some((PairGoal::OthersAtPoints, POINT_WEIGHT));
+        let all = situations.chain(crashes).chain(others);
+        all.map(|(goal, weight)| Candidate { goal, key: goal.key(), weight }).collect()
+    }
+
+    fn write(
+        &mut self,
+        picked: Candidate<PairGoal>,
+        place: &Place<'_>,
+        _: &Efforts,
+        rng: &mut Rng,
+    ) -> Option<Episode> {
+        let aimed = match picked.goal {
+            PairGoal::Faults(at) => (at, self.next_faults(at, rng)),
+            PairGoal::CrashesAtPoints(_) => self.next_crashes(rng)?,
+            PairGoal::OthersAtPoints => self.next_other(rng)?,
+        };
+        Some(Episode { goals: vec![picked.key], ..self.episode(aimed, place, rng)? })
     }
 }
 
@@ -247,6 +302,15 @@ const fn rank(point: &FilePoint) -> u8 {
         Operation::Create | Operation::Write => 1,
         Operation::Sync | Operation::Read => 2,
     }
+}
+
+/// What one crash at a point has shown, any other will.
+fn is_spent(spent: &BTreeSet<String>, row: &str, fault: Disturbance) -> bool {
+    let mut alike = Disturbance::AT_POINTS.into_iter();
+    alike.any(|other| {
+        (other == fault || other.is_crash() && fault.is_crash())
+            && spent.contains(&format!("{} {row}", other.name()))
+    })
 }
 
 /// Why a cluster does not allow a pair.
@@ -266,7 +330,6 @@ mod tests {
     use crate::fault::Fault;
     use crate::survivable::Harm;
     use raftq_common::file_operations::FileOperation;
-    use std::collections::BTreeSet;
 
     fn profile() -> ClusterProfile {
         ClusterProfile {
@@ -286,26 +349,38 @@ mod tests {
     fn a_situation_that_never_comes_does_not_hold_up_the_others() {
         let (profile, at) = (profile(), Situation::SnapshotReceiver);
         for (missed, is_first) in [(1, true), (2, false)] {
-            let mut matrix = Matrix::default();
-            matrix.cell_mut(at.name(), Disturbance::Trace.name()).missed = missed;
-            let picker = PairPicker::new(&profile, &MoveSelection::default(), &mut matrix, vec![]);
-            assert_eq!(picker.next_trace().is_some_and(|it| it.0 == at), is_first);
+            let mut coverage = Coverage::default();
+            coverage.cell_mut(at.name(), Disturbance::Trace.name()).missed = missed;
+            let goals = PairGoals::new(
+                &profile,
+                &MoveSelection::default(),
+                &BTreeSet::new(),
+                &mut coverage,
+                vec![],
+            );
+            assert_eq!(goals.next_trace().is_some_and(|it| it.0 == at), is_first);
         }
     }
 
     /// The first episodes at file points without a crash, if the runs have traced these operations.
     fn episodes(traced: &[(Situation, Operation, &str)], count: usize) -> Vec<Vec<Attempt>> {
         let profile = profile();
-        let mut matrix = Matrix::default();
+        let mut coverage = Coverage::default();
         for (at, operation, file) in traced {
-            matrix.points.add(&FileOperation::new(*operation, file), at.name());
+            coverage.points.add(&FileOperation::new(*operation, file), at.name());
         }
-        let mut picker = PairPicker::new(&profile, &MoveSelection::default(), &mut matrix, vec![]);
+        let mut goals = PairGoals::new(
+            &profile,
+            &MoveSelection::default(),
+            &BTreeSet::new(),
+            &mut coverage,
+            vec![],
+        );
         let mut rng = Rng::with_seed(1);
         let next = |_| {
-            let (at, aim) = picker.next_other(&mut rng).expect("there are points");
+            let (at, aim) = goals.next_other(&mut rng).expect("there are points");
             let attempts = episode::write(&mut Script::new(&profile, 0, 0), 0, at, aim);
-            picker.pending.extend(attempts.clone());
+            goals.pending.extend(attempts.clone());
             attempts
         };
         (0..count).map(next).collect()
@@ -320,6 +395,23 @@ mod tests {
         let own = all.iter().filter(|it| it.situation == Situation::Compaction.name());
         let faults: BTreeSet<_> = own.map(|it| it.fault.as_str()).collect();
         assert_eq!(faults, ["failed write", "new leader", "snapshot"].into());
+    }
+
+    #[test]
+    fn after_a_find_at_a_point_only_the_crashes_there_are_left_out() {
+        let (profile, mut coverage) = (profile(), Coverage::default());
+        coverage.points.add(&FileOperation::new(Operation::Write, "a"), Situation::Restart.name());
+        let row = "before write of 'a' at a restart";
+        let spent = [format!("kill {row}")].into();
+        let goals =
+            PairGoals::new(&profile, &MoveSelection::default(), &spent, &mut coverage, vec![]);
+        let has = |is_there, is_crash| {
+            goals
+                .points
+                .iter()
+                .any(|it| (it.row == row, it.fault.is_crash()) == (is_there, is_crash))
+        };
+        assert_eq!([has(true, true), has(true, false), has(false, true)], [false, true, true]);
     }
 
     #[test]

@@ -1,146 +1,119 @@
-//! Chooses the moves of the next episode: each gets its share of the effort.
+//! The moves that a cluster allows, and their episodes.
 
-use super::fault::Fault;
-use super::moves::{self, Move, audits, openings};
-use super::script::{ClusterProfile, Script};
-use super::step::{Nodes, Packets, Step};
+use super::episode::Episode;
+use super::{Goals, MoveSelection, Place};
+use crate::fault::Fault;
+use crate::moves::{self, Move, audits, openings};
+use crate::picker::{Candidate, Efforts};
+use crate::script::{ClusterProfile, Script};
+use crate::step::{Nodes, Packets};
 use fastrand::Rng;
-use raftq_common::Error;
-use raftq_common::text::shown;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeSet, VecDeque};
 
 /// How often a move is written with other random choices before it counts as impossible.
 const ATTEMPTS: usize = 12;
 
-/// How often each move was chosen, by its name and the size of the cluster.
-pub(super) type Chosen = BTreeMap<String, BTreeMap<u64, u32>>;
-
-/// How moves are chosen.
-#[derive(Debug, Default)]
-pub struct MoveSelection {
-    /// Only moves whose names contain one of these are made; all if there is none.
-    pub only: Vec<String>,
-    /// Whether earlier choices are ignored.
-    pub is_random: bool,
-}
-
-impl MoveSelection {
-    pub(super) fn includes(&self, one: &Move) -> bool {
-        self.includes_name(&one.name)
-    }
-
-    pub(super) fn includes_name(&self, name: &str) -> bool {
-        self.only.is_empty() || self.only.iter().any(|part| is_named(name, part))
-    }
-
-    /// Whether a hunt begins with its fixed episodes.
-    pub(super) fn has_openings(&self) -> bool {
-        !self.is_random && self.only.is_empty()
-    }
-
-    /// Refuses words that are in the name of no move, and of none of these pairs.
-    pub(super) fn check(&self, pairs: &[String]) -> Result<(), Error> {
-        let mut all = moves::all();
-        all.push(openings::at_start());
-        let names = || all.iter().map(|one| &one.name).chain(pairs);
-        let unknown = self.only.iter().find(|part| !names().any(|name| is_named(name, part)));
-        unknown.map_or(Ok(()), |part| {
-            let names: Vec<&str> = all.iter().map(|one| one.name.as_str()).collect();
-            let (part, names) = (shown(part), names.join(", "));
-            Err(Error::input(format!(
-                "no move has `{part}` in its name; the moves are: {names}, and pairs such as \
-                 `kill at a restart` (see docs/hunt.md)"
-            )))
-        })
-    }
-}
-
-fn is_named(name: &str, part: &str) -> bool {
-    name.contains(&part.trim().to_lowercase())
-}
-
-/// Picks among the moves that a cluster allows.
-pub(super) struct MovePicker<'s> {
-    profile: &'s ClusterProfile,
+pub(super) struct MoveGoals<'g> {
+    profile: &'g ClusterProfile,
+    selection: &'g MoveSelection,
+    spent: &'g BTreeSet<String>,
     moves: Vec<Move>,
-    /// Whether earlier choices are ignored.
-    is_random: bool,
+    /// The openings that are left.
+    first: VecDeque<Move>,
 }
 
-/// Moves that follow each other until the next `heal`.
-pub(super) struct Episode {
-    pub(super) moves: Vec<String>,
-    pub(super) faults: BTreeSet<Fault>,
-    pub(super) steps: Vec<Step>,
+/// A move has its share in each size of cluster.
+pub(crate) fn key_of(name: &str, nodes: u64) -> String {
+    format!("{name}, {nodes} nodes")
 }
 
-impl<'s> MovePicker<'s> {
-    /// The moves that are chosen and possible, if there are others without those in `spent`.
+impl<'g> MoveGoals<'g> {
+    /// The moves that are selected and possible, without those in `spent` if there are others.
     pub(super) fn new(
-        profile: &'s ClusterProfile,
-        choice: &MoveSelection,
-        spent: &BTreeSet<String>,
+        profile: &'g ClusterProfile,
+        selection: &'g MoveSelection,
+        spent: &'g BTreeSet<String>,
     ) -> Self {
         let is_possible =
             |one: &Move| (0..ATTEMPTS as u64).any(|seed| write(profile, &[one], 0, seed).is_some());
-        let moves = moves::all().into_iter().filter(|one| choice.includes(one));
+        let moves = moves::all().into_iter().filter(|one| selection.includes(&one.name));
         let mut moves: Vec<Move> = moves.filter(is_possible).collect();
         if moves.iter().any(|one| !spent.contains(&one.name)) {
             moves.retain(|one| !spent.contains(&one.name));
         }
-        Self { profile, moves, is_random: choice.is_random }
+        Self { profile, selection, spent, moves, first: VecDeque::new() }
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.moves.is_empty()
-    }
-
-    /// The next episode, after `first` steps of its scenario. `None` if no move is possible.
-    pub(super) fn episode(
-        &self,
-        chosen: &mut Chosen,
-        first: usize,
-        rng: &mut Rng,
-    ) -> Option<Episode> {
-        let mut moves = vec![self.draw(chosen, false, rng)?];
-        // The second move meets a cluster that has not recovered from the first.
-        if !moves[0].is_alone && rng.u8(0..3) == 0 {
-            moves.extend(self.draw(chosen, true, rng));
-        }
-        // Some moves exclude each other.
-        loop {
-            let mut seeds = std::iter::repeat_with(|| rng.u64(..)).take(ATTEMPTS * ATTEMPTS);
-            if let Some(episode) = seeds.find_map(|seed| write(self.profile, &moves, first, seed)) {
-                return Some(episode);
-            }
-            let unmade = moves.pop().filter(|_| !moves.is_empty())?;
-            *chosen.get_mut(&unmade.name)?.get_mut(&self.profile.nodes)? -= 1;
-        }
+    pub(super) fn begin_with(&mut self, mut openings: Vec<Move>) {
+        openings.retain(|one| self.moves.is_empty() || !self.spent.contains(&one.name));
+        self.first = openings.into();
     }
 
     /// The episode of this very move. `None` if the cluster does not allow it.
-    pub(super) fn fixed(&self, one: &Move, first: usize, rng: &mut Rng) -> Option<Episode> {
+    fn fixed(&self, one: &Move, place: &Place<'_>, rng: &mut Rng) -> Option<Episode> {
         (0..ATTEMPTS).find_map(|_| {
-            let mut script = Script::new(self.profile, first, rng.u64(..));
+            let mut script = Script::new(self.profile, place.first_step(), rng.u64(..));
             one.write(&mut script);
-            finish(script, &[one])
+            Episode::of(script, vec![one.name.clone()])
         })
     }
+}
 
-    /// The move that is furthest behind its share.
-    fn draw(&self, chosen: &mut Chosen, is_second: bool, rng: &mut Rng) -> Option<&Move> {
+impl Goals for MoveGoals<'_> {
+    /// The index of a move.
+    type Goal = usize;
+
+    fn first(&mut self, place: &Place<'_>, rng: &mut Rng) -> Option<Episode> {
+        let last = place.earlier.last().filter(|_| self.selection.has_openings());
+        if last.is_some_and(|episode| episode.faults.contains(&Fault::Replace))
+            && let Some(audit) = self.fixed(&openings::after_members(), place, rng)
+        {
+            return Some(audit);
+        }
+        loop {
+            let opening = self.first.pop_front()?;
+            if let Some(episode) = self.fixed(&opening, place, rng) {
+                return Some(episode);
+            }
+        }
+    }
+
+    fn candidates(&self) -> Vec<Candidate<usize>> {
         let nodes = self.profile.nodes;
-        let due = |one: &Move| {
-            let times = chosen.get(&one.name).and_then(|it| it.get(&nodes)).copied().unwrap_or(0);
-            let turn =
-                if self.is_random { -(1.0 - rng.f64()).ln() } else { f64::from(times) + rng.f64() };
-            turn / one.weight(nodes)
+        let candidate = |(goal, one): (usize, &Move)| Candidate {
+            goal,
+            key: key_of(&one.name, nodes),
+            weight: one.weight(nodes),
         };
-        let possible = self.moves.iter().filter(|one| !(is_second && one.is_alone));
-        let turns: Vec<f64> = possible.clone().map(due).collect();
-        let (next, _) = possible.zip(turns).min_by(|a, b| a.1.total_cmp(&b.1))?;
-        *chosen.entry(next.name.clone()).or_default().entry(nodes).or_default() += 1;
-        Some(next)
+        self.moves.iter().enumerate().map(candidate).collect()
+    }
+
+    fn write(
+        &mut self,
+        picked: Candidate<usize>,
+        place: &Place<'_>,
+        efforts: &Efforts,
+        rng: &mut Rng,
+    ) -> Option<Episode> {
+        let mut all = vec![picked];
+        // The second move meets a cluster that has not recovered from the first.
+        if !self.moves[all[0].goal].is_alone && rng.u8(0..3) == 0 {
+            let mut others = self.candidates();
+            others.retain(|one| !self.moves[one.goal].is_alone && one.goal != all[0].goal);
+            all.extend(efforts.pick(others, self.selection.is_random, rng));
+        }
+        // Some moves exclude each other.
+        while !all.is_empty() {
+            let moves: Vec<&Move> = all.iter().map(|one| &self.moves[one.goal]).collect();
+            let mut seeds = std::iter::repeat_with(|| rng.u64(..)).take(ATTEMPTS * ATTEMPTS);
+            let first = place.first_step();
+            if let Some(episode) = seeds.find_map(|seed| write(self.profile, &moves, first, seed)) {
+                let goals = all.into_iter().map(|one| one.key).collect();
+                return Some(Episode { goals, ..episode });
+            }
+            all.pop();
+        }
+        None
     }
 }
 
@@ -160,27 +133,22 @@ fn write(profile: &ClusterProfile, moves: &[&Move], first: usize, seed: u64) -> 
         one.write(&mut script);
     }
     audits::after_any_move(&mut script);
-    finish(script, moves)
-}
-
-fn finish(script: Script<'_>, moves: &[&Move]) -> Option<Episode> {
-    let (moves, faults) = (moves.iter().map(|one| one.name.clone()).collect(), script.used.clone());
-    Some(Episode { moves, faults, steps: script.finish()? })
+    Episode::of(script, moves.iter().map(|one| one.name.clone()).collect())
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::step::{self, Action, Event, Wait};
-    use super::super::survivable::Harm;
-    use super::super::yaml;
     use super::*;
+    use crate::step::{self, Action, Event, Step, Wait};
+    use crate::survivable::Harm;
+    use crate::yaml;
     use raftq_core::wire::Kind;
     use serde_json::json;
 
     fn profile(nodes: u64, has_protocol: bool, faults: &[Fault]) -> ClusterProfile {
         let (kinds, faults) =
             (has_protocol.then(|| Kind::ALL.into()), faults.iter().copied().collect());
-        let (is_measured, stretches) = (true, BTreeMap::new());
+        let (is_measured, stretches) = (true, [].into());
         ClusterProfile {
             nodes,
             election_ms: 400,
@@ -195,12 +163,16 @@ mod tests {
     }
 
     fn episodes(profile: &ClusterProfile, count: usize) -> Vec<Episode> {
-        let (picker, mut chosen, mut rng) = (
-            MovePicker::new(profile, &MoveSelection::default(), &BTreeSet::new()),
-            Chosen::new(),
-            Rng::with_seed(1),
-        );
-        (0..count).filter_map(|_| picker.episode(&mut chosen, 0, &mut rng)).collect()
+        selected(profile, &MoveSelection::default(), count)
+    }
+
+    /// Each is the first of its run.
+    fn selected(profile: &ClusterProfile, selection: &MoveSelection, count: usize) -> Vec<Episode> {
+        let (spent, mut efforts, mut rng) =
+            (BTreeSet::new(), Efforts::default(), Rng::with_seed(1));
+        let mut goals = MoveGoals::new(profile, selection, &spent);
+        let run = |_| crate::planner::fill(&mut goals, &mut efforts, (1, 1), selection, &mut rng);
+        (0..count).flat_map(run).collect()
     }
 
     #[test]
@@ -211,7 +183,7 @@ mod tests {
             let all =
                 episodes(&profile(nodes, has_protocol, &Fault::all().collect::<Vec<_>>()), 150);
             assert_eq!(all.len(), 150);
-            for Episode { moves, steps, .. } in all {
+            for Episode { names: moves, steps, .. } in all {
                 let steps: Vec<_> = step::episode(&steps).collect();
                 let cluster = json!({ "adapter": "etcd", "nodes": nodes, "upgrade_to": "v3.5" });
                 let scenario =
@@ -264,10 +236,10 @@ mod tests {
     fn every_move_gets_its_share() {
         let profile = profile(5, true, &Fault::all().collect::<Vec<_>>());
         let made: Vec<String> =
-            episodes(&profile, 600).into_iter().flat_map(|it| it.moves).collect();
+            episodes(&profile, 600).into_iter().flat_map(|it| it.names).collect();
         let times = |one: &Move| made.iter().filter(|name| **name == one.name).count() as f64;
         // The next turn of each move is random, and one that has to be alone may wait for another.
-        let all = MovePicker::new(&profile, &MoveSelection::default(), &BTreeSet::new()).moves;
+        let all = MoveGoals::new(&profile, &MoveSelection::default(), &BTreeSet::new()).moves;
         assert_eq!(all.len() + 1, moves::all().len(), "five nodes have no halves");
         for (one, other) in all.iter().flat_map(|one| all.iter().map(move |other| (one, other))) {
             let (least, most) = (times(one) - 1.0, times(other) + 2.0);
@@ -281,13 +253,8 @@ mod tests {
         let profile = profile(3, true, &Fault::all().collect::<Vec<_>>());
         let choice =
             MoveSelection { only: vec!["Late snapshot".into(), "rotate".into()], is_random: false };
-        let (picker, mut chosen, mut rng) = (
-            MovePicker::new(&profile, &choice, &BTreeSet::new()),
-            Chosen::new(),
-            Rng::with_seed(1),
-        );
-        let all = (0..40).filter_map(|_| picker.episode(&mut chosen, 0, &mut rng));
-        let made: BTreeSet<String> = all.flat_map(|it| it.moves).collect();
+        let all = selected(&profile, &choice, 40);
+        let made: BTreeSet<String> = all.into_iter().flat_map(|it| it.names).collect();
         let expected = ["late snapshot", "late snapshot_answer", "rotate the minority"];
         assert_eq!(made, expected.map(String::from).into());
     }

@@ -1,0 +1,124 @@
+//! Chooses among goals. The share of each follows its weight and its measured cost.
+
+use fastrand::Rng;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// The most by which cost changes a share. Bugs do not prefer cheap goals.
+const COST_FACTOR_MAX: f64 = 2.0;
+
+/// A goal that is possible now.
+pub(crate) struct Candidate<Goal> {
+    pub(crate) goal: Goal,
+    /// Its name among the [`Efforts`].
+    pub(crate) key: String,
+    /// Its share, if it costs as much as the others.
+    pub(crate) weight: f64,
+}
+
+/// What a hunt has spent on each goal.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Efforts(BTreeMap<String, Effort>);
+
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Effort {
+    /// How much was planned for it.
+    turns: f64,
+    /// The episodes that have ended, the moves or pairs in them, and their time.
+    episodes: u32,
+    attempts: u32,
+    pub(crate) seconds: f64,
+}
+
+impl Effort {
+    /// The seconds of one move or pair.
+    pub(crate) fn cost(self) -> Option<f64> {
+        (self.attempts > 0 && self.seconds > 0.0).then(|| self.seconds / f64::from(self.attempts))
+    }
+}
+
+impl Efforts {
+    pub(crate) fn of(&self, key: &str) -> Effort {
+        self.0.get(key).copied().unwrap_or_default()
+    }
+
+    /// The candidate that is furthest behind its share. If the choice `is_random`, earlier turns
+    /// and costs are ignored.
+    pub(crate) fn pick<Goal>(
+        &self,
+        candidates: Vec<Candidate<Goal>>,
+        is_random: bool,
+        rng: &mut Rng,
+    ) -> Option<Candidate<Goal>> {
+        let mut costs: Vec<f64> =
+            candidates.iter().filter_map(|one| self.of(&one.key).cost()).collect();
+        costs.sort_by(f64::total_cmp);
+        let median = costs.get(costs.len() / 2);
+        let with_due = |one: Candidate<Goal>| {
+            let effort = self.of(&one.key);
+            let factor = effort.cost().zip(median).map_or(1.0, |(cost, median)| {
+                (cost / median).sqrt().clamp(1.0 / COST_FACTOR_MAX, COST_FACTOR_MAX)
+            });
+            let turn = if is_random {
+                -(1.0 - rng.f64()).ln()
+            } else {
+                (effort.turns + rng.f64()) * factor
+            };
+            (turn / one.weight, one)
+        };
+        candidates.into_iter().map(with_due).min_by(|a, b| a.0.total_cmp(&b.0)).map(|(_, one)| one)
+    }
+
+    /// Adds turns, or gives some back.
+    pub(crate) fn charge(&mut self, key: &str, turns: f64) {
+        let effort = self.0.entry(key.into()).or_default();
+        effort.turns = (effort.turns + turns).max(0.0);
+    }
+
+    /// Takes in an episode that has ended.
+    pub(crate) fn learn(&mut self, key: &str, attempts: usize, seconds: f64) {
+        let effort = self.0.entry(key.into()).or_default();
+        effort.episodes = effort.episodes.saturating_add(1);
+        effort.attempts = effort.attempts.saturating_add(attempts.try_into().unwrap_or(u32::MAX));
+        effort.seconds += seconds;
+    }
+
+    /// How long an episode for this goal will take, in seconds.
+    pub(crate) fn expected(&self, key: &str) -> f64 {
+        let mean = |(seconds, count): (f64, f64)| (count > 0.0).then(|| seconds / count);
+        let parts = |effort: &Effort| (effort.seconds, f64::from(effort.episodes));
+        let all = self.0.values().map(parts).fold((0.0, 0.0), |a, b| (a.0 + b.0, a.1 + b.1));
+        mean(parts(&self.of(key))).or(mean(all)).unwrap_or(1.0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// How many of 700 turns each goal gets. They have these weights and costs.
+    fn turns(goals: [(f64, f64); 3]) -> [u32; 3] {
+        let (mut efforts, mut rng, mut turns) = (Efforts::default(), Rng::with_seed(1), [0; 3]);
+        for _ in 0..700 {
+            let candidate =
+                |goal: usize| Candidate { goal, key: goal.to_string(), weight: goals[goal].0 };
+            let picked = efforts.pick((0..3).map(candidate).collect(), false, &mut rng);
+            let Candidate { goal, key, .. } = picked.expect("a goal");
+            efforts.charge(&key, 1.0);
+            efforts.learn(&key, 1, goals[goal].1);
+            turns[goal] += 1;
+        }
+        turns.map(|count| (count + 5) / 10 * 10)
+    }
+
+    #[test]
+    fn shares_follow_the_weights() {
+        assert_eq!(turns([(1.0, 3.0), (2.0, 3.0), (4.0, 3.0)]), [100, 200, 400]);
+    }
+
+    #[test]
+    fn a_goal_that_takes_long_gets_fewer_turns_but_is_not_starved() {
+        assert_eq!(turns([(1.0, 1.0), (1.0, 4.0), (1.0, 1000.0)]), [400, 200, 100]);
+    }
+}

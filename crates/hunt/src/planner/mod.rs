@@ -1,0 +1,244 @@
+//! Plans the next run of a hunt: its setup, and its episodes.
+//!
+//! A *goal* is what an episode can be about: a move, the faults in one situation, or those at file
+//! points. Openings and traces come first. After them the picker chooses.
+//!
+//! ```text
+//! move_goals.rs  the moves that a cluster allows;  pair_goals.rs  its pairs
+//! selection.rs   those that the user has asked for
+//! episode.rs     the steps for a goal
+//! scenario.rs    makes a scenario of a setup and its episodes
+//! ```
+
+mod episode;
+pub(crate) mod move_goals;
+mod pair_goals;
+mod scenario;
+mod selection;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use scenario::snapshot_run;
+pub use selection::MoveSelection;
+
+use crate::attempts::Reachability;
+use crate::coverage::Coverage;
+use crate::fault::Fault;
+use crate::moves::{Move, openings};
+use crate::pairs::attempt::Attempt;
+use crate::picker::{Candidate, Efforts};
+use crate::plan::Plan;
+use crate::setup::{CLUSTERS, Setup};
+use crate::space::Space;
+use crate::yaml;
+use episode::Episode;
+use fastrand::Rng;
+use move_goals::MoveGoals;
+use pair_goals::PairGoals;
+use raftq_common::Error;
+use raftq_core::rules::table::steps::STEPS_MAX;
+use raftq_core::wire::Kind;
+use std::collections::BTreeSet;
+
+/// The openings are the quickest way to a first find, so no pair is made before them. With a slow
+/// system, they share the time after so many seconds.
+const OPENINGS_ALONE: f64 = 90.0;
+
+/// One run with moves in so many begins with a power failure, and has not synced its first start.
+const FIRST_START_EVERY: usize = 50;
+
+/// The most steps of a run with moves. Each of them puts a table with the rules of all in force.
+const STEPS: usize = STEPS_MAX / 4;
+
+/// The most episodes of a run with pairs. What it shows helps only the runs that begin after it.
+const PAIR_EPISODES_MAX: usize = 4;
+
+/// What is known of the system when a run is planned.
+#[derive(Default)]
+pub(crate) struct Measured {
+    /// How long the hunt has lasted.
+    pub(crate) seconds: f64,
+    pub(crate) has_find: bool,
+    pub(crate) election_ms: Option<u64>,
+    pub(crate) response_ms: Option<u64>,
+    pub(crate) kinds: BTreeSet<Kind>,
+    /// How many episodes the run should have.
+    pub(crate) episodes: usize,
+}
+
+/// What earlier runs have done.
+pub(crate) struct History<'h> {
+    /// How many were planned.
+    pub(crate) runs: u64,
+    /// The pairs of those that are under way.
+    pub(crate) pending: Vec<Attempt>,
+    pub(crate) coverage: &'h mut Coverage,
+    pub(crate) efforts: &'h mut Efforts,
+    pub(crate) reach: &'h Reachability,
+}
+
+pub(crate) struct Planner<'p> {
+    pub(crate) space: &'p Space,
+    pub(crate) selection: &'p MoveSelection,
+    pub(crate) measured: Measured,
+    pub(crate) history: History<'p>,
+}
+
+/// The goals that are possible in one run.
+pub(crate) trait Goals {
+    type Goal;
+
+    /// The next episode that has priority, at this place of the run.
+    fn first(&mut self, place: &Place<'_>, rng: &mut Rng) -> Option<Episode>;
+
+    fn candidates(&self) -> Vec<Candidate<Self::Goal>>;
+
+    /// The episode for a goal. It may pick further goals.
+    fn write(
+        &mut self,
+        picked: Candidate<Self::Goal>,
+        place: &Place<'_>,
+        efforts: &Efforts,
+        rng: &mut Rng,
+    ) -> Option<Episode>;
+}
+
+/// Where an episode is in its run.
+pub(crate) struct Place<'p> {
+    pub(crate) earlier: &'p [Episode],
+    /// Whether the run is still shorter than it should be.
+    pub(crate) has_room: bool,
+}
+
+impl Place<'_> {
+    /// The number of steps before it, with each `heal`.
+    pub(crate) fn first_step(&self) -> usize {
+        self.earlier.iter().map(|episode| episode.steps.len() + 1).sum()
+    }
+}
+
+/// Moves and pairs need different clients, so a run has only one of the two.
+#[derive(Clone, Copy)]
+enum RunKind {
+    Moves,
+    Pairs,
+}
+
+impl RunKind {
+    /// Its turns are seconds.
+    fn candidate(self) -> Candidate<Self> {
+        let (key, weight) = match self {
+            Self::Moves => ("runs with moves", 1.0),
+            Self::Pairs => ("runs with pairs", 3.0),
+        };
+        Candidate { goal: self, key: key.into(), weight }
+    }
+}
+
+impl Planner<'_> {
+    /// `None` if no move and no pair is possible.
+    pub(crate) fn next_run(&mut self, rng: &mut Rng) -> Result<Option<Plan>, Error> {
+        let with_moves = self.history.runs.saturating_sub(self.history.coverage.runs);
+        let given = self.space.given_scenario();
+        if let Some(scenario) = given.filter(|_| with_moves == 0) {
+            return Ok(Some(Plan { scenario: scenario.clone(), ..Plan::default() }));
+        }
+        let number = usize::try_from(with_moves).unwrap_or_default() - usize::from(given.is_some());
+        let is_opening = self.selection.has_openings()
+            && number < openings::all().len()
+            && !self.measured.has_find
+            && self.measured.seconds < OPENINGS_ALONE;
+        let kinds = [RunKind::Moves, RunKind::Pairs].map(RunKind::candidate).into();
+        let kinds = match self.history.efforts.pick(kinds, false, rng).map(|picked| picked.goal) {
+            Some(RunKind::Pairs) if !is_opening && number > 0 => [RunKind::Pairs, RunKind::Moves],
+            _ => [RunKind::Moves, RunKind::Pairs],
+        };
+        for kind in kinds {
+            let planned = match kind {
+                RunKind::Moves => self.run_with_moves(number, rng),
+                RunKind::Pairs => self.run_with_pairs(rng),
+            };
+            let Some(plan) = planned else { continue };
+            yaml::load(&plan.scenario)?;
+            if !is_opening {
+                let efforts = &mut *self.history.efforts;
+                let expected =
+                    |goals: &Vec<String>| efforts.expected(goals.first().map_or("", |it| it));
+                efforts.charge(&kind.candidate().key, plan.goals.iter().map(expected).sum());
+            }
+            return Ok(Some(plan));
+        }
+        Ok(None)
+    }
+
+    /// The first setup in which any move is possible gets the run.
+    fn run_with_moves(&mut self, number: usize, rng: &mut Rng) -> Option<Plan> {
+        let opening =
+            || openings::all().into_iter().nth(number).filter(|_| self.selection.has_openings());
+        let setups = (number..number + CLUSTERS.len()).map(Setup::for_moves);
+        let setups = opening().map(|opening| opening.setup).into_iter().chain(setups);
+        for (tried, setup) in setups.flat_map(|setup| [setup, setup.with_disks()]).enumerate() {
+            let draft = self.draft(setup, number, tried / 2);
+            let mut goals = MoveGoals::new(&draft.profile, self.selection, &self.space.spent);
+            let mut first = opening().map(|opening| opening.moves).unwrap_or_default();
+            let at_start = openings::at_start();
+            if self.selection.includes(&at_start.name)
+                && draft.profile.faults.contains(&Fault::FirstStart)
+                && (number.is_multiple_of(FIRST_START_EVERY) || goals.candidates().is_empty())
+            {
+                first.insert(0, at_start);
+            }
+            // A run with openings has nothing else, so that the openings of later runs begin soon.
+            let count = if first.is_empty() { self.measured.episodes } else { 1 };
+            if first.is_empty() && self.selection.has_openings() {
+                let is_open =
+                    |one: &Move| self.history.reach.is_open(draft.variant(), one.situation());
+                first.extend(openings::never_drawn().filter(is_open));
+            }
+            goals.begin_with(first);
+            let episodes =
+                fill(&mut goals, self.history.efforts, (count, STEPS), self.selection, rng);
+            if !episodes.is_empty() {
+                return Some(self.finish(draft, episodes, rng));
+            }
+        }
+        None
+    }
+
+    fn run_with_pairs(&mut self, rng: &mut Rng) -> Option<Plan> {
+        let number = usize::try_from(self.history.coverage.runs).unwrap_or_default();
+        let draft = self.draft(Setup::for_pairs(number, rng.bool()), number, 0);
+        let History { pending, coverage, efforts, .. } = &mut self.history;
+        let spent = &self.space.spent;
+        let mut goals =
+            PairGoals::new(&draft.profile, self.selection, spent, coverage, pending.clone());
+        let count = self.measured.episodes.min(PAIR_EPISODES_MAX);
+        let episodes = fill(&mut goals, efforts, (count, STEPS / 2), self.selection, rng);
+        coverage.runs += u64::from(!episodes.is_empty());
+        (!episodes.is_empty()).then(|| self.finish(draft, episodes, rng))
+    }
+}
+
+/// The episodes of a run: so many, or more if they have priority, until it has so many steps.
+fn fill(
+    goals: &mut impl Goals,
+    efforts: &mut Efforts,
+    (count, steps): (usize, usize),
+    selection: &MoveSelection,
+    rng: &mut Rng,
+) -> Vec<Episode> {
+    let mut episodes = Vec::new();
+    loop {
+        let place = Place { earlier: &episodes, has_room: episodes.len() < count };
+        if place.first_step() >= steps {
+            return episodes;
+        }
+        let next = goals.first(&place, rng).or_else(|| {
+            let picked = efforts.pick(goals.candidates(), selection.is_random, rng);
+            goals.write(picked.filter(|_| place.has_room)?, &place, efforts, rng)
+        });
+        let Some(episode) = next else { return episodes };
+        episode.goals.iter().for_each(|key| efforts.charge(key, 1.0));
+        episodes.push(episode);
+    }
+}

@@ -1,0 +1,77 @@
+//! What all episodes of a run share: the cluster, its disks and its clients.
+
+use crate::loads::Traffic;
+
+/// The sizes of clusters in turn, and whether they have frequent snapshots. These have bugs of
+/// their own, but they also repair what others have done.
+pub(crate) const CLUSTERS: [(u8, bool); 12] = [
+    (3, true),
+    (3, false),
+    (5, false),
+    (3, false),
+    (4, true),
+    (3, true),
+    (3, true),
+    (3, false),
+    (5, true),
+    (5, false),
+    (2, false),
+    (3, true),
+];
+
+/// Disks of their own make nodes slower, so only some runs have them.
+const DISKS: [Disks; 5] =
+    [Disks::Strict, Disks::Shared, Disks::Shared, Disks::Default, Disks::Shared];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Setup {
+    pub(crate) nodes: u8,
+    pub(crate) has_snapshots: bool,
+    pub(crate) disks: Disks,
+    pub(crate) clients: Clients,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Disks {
+    /// The run has no faults of hosts.
+    Shared,
+    /// The power fails on a default ext4.
+    Default,
+    Strict,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Clients {
+    /// Moves need these.
+    Shared(Traffic),
+    /// Pairs need these: any node may be the one in the situation.
+    PerNode,
+}
+
+impl Setup {
+    /// That of the n-th run with drawn moves.
+    pub(super) fn for_moves(number: usize) -> Self {
+        let (nodes, has_snapshots) = CLUSTERS[number % CLUSTERS.len()];
+        let traffic = match number % CLUSTERS.len() {
+            1 => Traffic::Busy,
+            turn if turn % 3 == 0 => Traffic::Usual,
+            _ => Traffic::Light,
+        };
+        let (disks, clients) = (DISKS[number % DISKS.len()], Clients::Shared(traffic));
+        Self { nodes, has_snapshots, disks, clients }
+    }
+
+    /// That of the n-th run with pairs.
+    pub(crate) const fn for_pairs(number: usize, is_strict: bool) -> Self {
+        let disks = if is_strict { Disks::Strict } else { Disks::Default };
+        Self { nodes: [3, 4][number % 2], has_snapshots: true, disks, clients: Clients::PerNode }
+    }
+
+    /// The same with faults of hosts.
+    pub(super) fn with_disks(self) -> Self {
+        Self {
+            disks: if self.disks == Disks::Shared { Disks::Default } else { self.disks },
+            ..self
+        }
+    }
+}
