@@ -202,6 +202,20 @@ fn a_mount_in_the_data_directory_is_neither_emptied_nor_left_nor_taken_for_the_d
 }
 
 #[test]
+fn damage_spares_what_is_mounted_in_the_data_directory() {
+    let directory = Scratch::new("rqunit").expect("a directory");
+    let (own, text) = (directory.path().join("own"), "the user's");
+    fs::create_dir(&own).and_then(|()| fs::write(own.join("notes"), text)).expect("a file");
+    let script = format!("mkdir $0/inner; mount --bind {} $0/inner; date >$0/notes", own.display());
+    let before = format!("before: [{{ command: [sh, -c, '{script}', '{{{{ node.data }}}}'] }}]");
+    let adapter = EMBEDDED.replace("join_args:", &format!("{before}\n  join_args:"));
+    let rule = "{ node: n1, do: { disk: { damage: { how: flip, files: notes } } } }";
+    let ran = run_one(&directory, &adapter, rule);
+    assert!(ran.events().contains("notes at byte"), "{}", ran.said());
+    assert_eq!(fs::read(own.join("notes")).expect("it is there"), text.as_bytes());
+}
+
+#[test]
 fn the_data_of_an_earlier_run_is_refused() {
     let directory = Scratch::new("rqunit").expect("a directory");
     let data = directory.path().join("data").display().to_string();

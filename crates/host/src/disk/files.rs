@@ -29,17 +29,20 @@ pub(super) fn matches(pattern: &str, path: &Path) -> bool {
 }
 
 /// Calls `visit` for each regular file with its path from `root`, in the order of their paths.
+/// What the node has mounted there is not part of the disk.
 pub(super) fn each(
     root: &Path,
     mut visit: impl FnMut(&Path, &File) -> io::Result<()>,
 ) -> io::Result<()> {
     let (mut directories, mut files) = (vec![PathBuf::new()], Vec::new());
+    let device = fs::metadata(root)?.dev();
     while let Some(directory) = directories.pop() {
         // A running node may remove things meanwhile.
         for entry in fs::read_dir(root.join(&directory)).into_iter().flatten().flatten() {
-            match entry.file_type() {
-                Ok(kind) if kind.is_dir() => directories.push(directory.join(entry.file_name())),
-                Ok(kind) if kind.is_file() => files.push(directory.join(entry.file_name())),
+            match entry.metadata() {
+                Ok(about) if about.dev() != device => {}
+                Ok(about) if about.is_dir() => directories.push(directory.join(entry.file_name())),
+                Ok(about) if about.is_file() => files.push(directory.join(entry.file_name())),
                 _ => {}
             }
         }
