@@ -59,7 +59,7 @@ def main() -> int:
     args = parse_arguments(sys.argv[1:])
     hunts = [Hunt(bug, seed, args.out) for seed in args.seeds for bug in args.bugs]
     for hunt in hunts:
-        if hunt.path().exists() or hunt.path(".trace").exists():
+        if hunt.path().exists() or hunt.path(".trace.log").exists():
             sys.exit(f"{hunt.path()} is left from an earlier hunt; choose another --out")
     print(f"{len(hunts)} hunts of {args.limit} s, in {args.out}", flush=True)
     signal.signal(signal.SIGTERM, signal.default_int_handler)
@@ -157,7 +157,7 @@ def run_all(hunts: list[Hunt], args: argparse.Namespace) -> Generator[Result, No
 
 def target(hunt: Hunt, args: argparse.Namespace) -> list[str]:
     """The adapter, and the arguments that choose the bug."""
-    trace = hunt.path(".trace")
+    trace = hunt.path(".trace.log")
     if args.etcd:
         own = [f"--mutant={hunt.bug}", f"--mutant-trace={trace}"]
         adapter = ["etcd:mutants:quick"]
@@ -199,7 +199,7 @@ def judge(hunt: Hunt, exit_code: int, limit: int) -> Result:
         return Result(hunt, "error", error=f"exit code {exit_code}")
     try:
         state = json.loads((hunt.path() / "hunt.json").read_text())
-        has_fired = '"fired"' in hunt.path(".trace").read_text()
+        has_fired = '"fired"' in hunt.path(".trace.log").read_text()
     except (OSError, ValueError) as error:
         return Result(hunt, "error", error=f"exit code {exit_code}, {error}")
     result = Result(

@@ -285,7 +285,11 @@ fn a_wipe_leaves_even_what_the_first_start_has_made() {
         |seed| (Case::draw_total_loss(seed), Case::draw_total_loss(seed).expected_for_total_loss());
     try_seeds(
         draw,
-        &[", which the node had made, changed or removed", "cannot be watched closely"],
+        &[
+            ", which the node had made, changed or removed",
+            "cannot be watched closely",
+            "one of them cannot be opened",
+        ],
     );
 }
 
