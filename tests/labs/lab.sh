@@ -30,6 +30,8 @@ mkdir "$LAB"
 export KUBECONFIG="$LAB/kubeconfig" KUBECACHEDIR="$LAB/cache" DOCKER_CONFIG="$LAB/docker-client"
 unset DOCKER_HOST http_proxy https_proxy HTTP_PROXY HTTPS_PROXY
 (cd "$LAB" && exec "$LABS/$kind.sh") >"$LAB/start.log" 2>&1 </dev/null || {
+    # After a crash, the last lines are those of some other goroutine.
+    grep -m 3 -A 8 -E '^(fatal error|panic|F[0-9]{4} )' "$LAB"/*.log >&2 || true
     tail -n 20 "$LAB"/*.log >&2
     exit 1
 }

@@ -73,5 +73,10 @@ clusterDNS: [10.50.0.1]
 clusterDomain: cluster.local
 resolvConf: ""
 END
-kubelet --config=kubelet.yml --kubeconfig="$KUBECONFIG" --node-ip="10.50.0.1$n" &
+# As in its systemd unit: the kubelet ends at errors, and counts on being started again.
+while :; do
+    kubelet --config=kubelet.yml --kubeconfig="$KUBECONFIG" --node-ip="10.50.0.1$n" ||
+        echo "fatal error: the kubelet has ended with exit code $?"
+    sleep 1
+done &
 wait
