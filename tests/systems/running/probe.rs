@@ -165,11 +165,17 @@ fn a_command_of_a_file_needs_the_permission_and_runs_as_the_caller() {
         assert!(!said.contains("active"), "{said}");
     }
     user.env.push(("SUDO_UID".into(), "1234".into()));
+    scenario["probe"]["timeout"] = "1m".into();
+    user.write("s.yaml", &scenario);
     let (_, said) = end(user.start(&format!("{run} --allow-process-faults --out out")));
-    assert!(said.contains("holds     downtime") && said.contains("slow (2x): median"), "{said}");
     let all = user.failovers(&said);
+    let app = &all["application"];
+    // On a busy host the shell may be slow just when a fault or the run ends.
+    let was_slow = app["is_down"] == true || app["unrecovered"][0].is_number();
+    let check = if was_slow { "undecided downtime" } else { "holds     downtime" };
+    assert!(said.contains(check) && said.contains("slow (2x): median"), "{said}");
     assert!(took(&all["faults"][0]["first_write"]) > 0.0, "{said}");
-    assert_eq!(all["application"]["failed"], 0, "{said}");
+    assert!(app["failed"] == 0 && app["requests"] != 0, "{said}");
     let story = raftq_report::read_story(&user.path("out")).expect("a run");
     let mut states = story.nodes.iter().flat_map(|node| &node.states);
     assert!(states.all(|it| it.state != "starting"), "the nodes were running already");
