@@ -2,8 +2,10 @@
 
 use rustix::fs::makedev;
 use std::ffi::OsString;
+use std::fs::File;
+use std::io::{self, Read, Seek};
 use std::os::unix::ffi::OsStringExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// One line of `mountinfo`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,16 +28,53 @@ pub struct Mount {
     pub options: Vec<String>,
 }
 
+/// The mounts of a namespace. It lasts as long as this does, even without a process.
+#[derive(Debug)]
+pub struct Table(File);
+
+impl Table {
+    /// That of a process.
+    pub fn of(pid: u32) -> io::Result<Self> {
+        File::open(format!("/proc/{pid}/mountinfo")).map(Self)
+    }
+
+    /// Its present mounts. One on top of another comes after it.
+    pub fn read(&self) -> io::Result<Vec<Mount>> {
+        let (mut file, mut text) = (&self.0, Vec::new());
+        file.rewind().and_then(|()| file.read_to_end(&mut text))?;
+        Ok(parse(&text))
+    }
+}
+
 /// The mounts of a process; `None` if it has ended. One on top of another comes after it.
 #[must_use]
 pub fn of(pid: u32) -> Option<Vec<Mount>> {
-    std::fs::read(format!("/proc/{pid}/mountinfo")).ok().map(|text| parse(&text))
+    Table::of(pid).and_then(|table| table.read()).ok()
 }
 
 /// The mounts of this process.
 #[must_use]
 pub fn own() -> Vec<Mount> {
     parse(&std::fs::read("/proc/self/mountinfo").unwrap_or_default())
+}
+
+/// A path as `mountinfo` would have it. Its last part is not touched: that may be a link, or a disk
+/// that hangs.
+pub fn resolved(path: &Path) -> io::Result<PathBuf> {
+    let (parent, name) = path.parent().zip(path.file_name()).ok_or(io::ErrorKind::InvalidInput)?;
+    Ok(parent.canonicalize()?.join(name))
+}
+
+/// The mount points of this process at and below a directory, the upper ones first.
+pub fn points_in(directory: &Path) -> io::Result<Vec<PathBuf>> {
+    let directory = resolved(directory)?;
+    // Its kind must not say that the directory is missing.
+    let unknown = |e| io::Error::other(format!("the mounts cannot be read from /proc: {e}"));
+    let all = parse(&std::fs::read("/proc/self/mountinfo").map_err(unknown)?);
+    let mut all: Vec<_> = all.into_iter().map(|mount| mount.at).collect();
+    all.retain(|at| at.starts_with(&directory));
+    all.sort();
+    Ok(all)
 }
 
 /// The mounts in the contents of a `mountinfo`.

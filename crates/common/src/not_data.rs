@@ -1,5 +1,7 @@
 //! The files outside a node's data directory that have none of its data.
 
+use std::fs::File;
+use std::io::Read;
 use std::path::Path;
 use wildmatch::WildMatch;
 
@@ -8,6 +10,9 @@ const ALWAYS: &str = "*.pid pid *.so hsperfdata_* __pycache__/*";
 
 /// The names of logs, also after they have rotated.
 const LOGS: [&str; 5] = ["*.log", "*.log.*", "*.log-*", "*.out", "*.err"];
+
+/// A file is text if so many of its first bytes have no zero.
+const SAMPLE: u64 = 8192;
 
 /// The patterns of an adapter's `node.not_data`, and raftq's own.
 #[derive(Clone, Debug)]
@@ -69,6 +74,15 @@ impl NotData {
 pub fn is_named_like_log(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     LOGS.iter().any(|pattern| WildMatch::new(pattern).matches(&name))
+}
+
+/// Whether this file, which was just opened, is text, too. Many stores call their files logs.
+#[must_use]
+pub fn is_text_log(path: &Path, file: &File) -> bool {
+    let mut first = Vec::new();
+    is_named_like_log(path)
+        && file.take(SAMPLE).read_to_end(&mut first).is_ok()
+        && !first.contains(&0)
 }
 
 #[cfg(test)]

@@ -42,7 +42,7 @@ pub(super) fn end(cluster: &Cluster) -> Result<Option<String>, Error> {
 /// violation. One node stands for all.
 pub(super) fn other_files(cluster: &Cluster) -> Result<Vec<(Missing, String)>, Error> {
     let all = (0..cluster.size()).map(|i| Ok((cluster.name(i), cluster.other_files(i)?)));
-    let shared = cluster.shared_files().map(|what| format!("{what}; {STORE}; {IF_NO_DATA}"));
+    let shared = cluster.shared_files()?.map(|what| format!("{what}; {STORE}; {IF_NO_DATA}"));
     let mut gaps = Vec::from_iter(shared.map(|cause| (Missing::Data, cause)));
     for (name, observed) in all.collect::<Result<Vec<_>, Error>>()? {
         let said = |what| format!("{name} {what}; {STORE}; {IF_NO_DATA}");

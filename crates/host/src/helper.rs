@@ -78,6 +78,10 @@ impl Helper {
                 let unwatched = self.outside.as_ref().and_then(DataOutside::unwatched);
                 return Ok(self.unless_outside(Observed::Done(unwatched)));
             }
+            Request::ReportFiles => {
+                let files = self.outside.as_ref().and_then(DataOutside::written_files);
+                return Ok(Observed::Files(files.unwrap_or_default()));
+            }
             Request::ReportDiskUse => {
                 let used = self.disk()?.report_use();
                 let has_lost_power = std::mem::take(&mut self.has_lost_power);

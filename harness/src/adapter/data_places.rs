@@ -26,14 +26,14 @@ impl Adapter {
         &self.inner.file.node.not_data
     }
 
-    /// Sets whether the scenario may wipe a node, also by adding it again.
+    /// Sets whether the files of a node are followed even if it has no disk of its own.
     #[must_use]
-    pub fn with_wipes(self, has_wipes: bool) -> Self {
-        Self { has_wipes, ..self }
+    pub fn with_watched_files(self, watches_files: bool) -> Self {
+        Self { watches_files, ..self }
     }
 
-    pub(crate) const fn has_wipes(&self) -> bool {
-        self.has_wipes
+    pub(crate) const fn watches_files(&self) -> bool {
+        self.watches_files
     }
 
     /// Whether all data is known to be in the data directory, even if raftq cannot watch the node.

@@ -155,8 +155,8 @@ pub struct Adapter {
     inner: Arc<Inner>,
     extra: Vec<String>,
     disk: Option<DiskPlan>,
-    /// Whether the scenario may wipe a node.
-    has_wipes: bool,
+    /// Whether the files of a node are followed even without a disk.
+    watches_files: bool,
     logs: Option<PathBuf>,
     key_log: Option<String>,
     /// Where its programs run; by default in raftq's own working directory.
@@ -180,7 +180,7 @@ pub struct Portable {
     extra: Vec<String>,
     disk: Option<DiskPlan>,
     #[serde(default)]
-    has_wipes: bool,
+    watches_files: bool,
     upgrade: Option<String>,
 }
 
@@ -192,7 +192,7 @@ impl Portable {
         let adapter = adapter.with_upgrade(self.upgrade.as_deref())?;
         Ok(Adapter {
             disk: self.disk,
-            has_wipes: self.has_wipes,
+            watches_files: self.watches_files,
             ..adapter.with_extra(&self.extra)
         })
     }
@@ -258,7 +258,7 @@ impl Adapter {
                 variants: variants.iter().map(ToString::to_string).collect(),
                 extra: Vec::new(),
                 disk: None,
-                has_wipes: false,
+                watches_files: false,
                 upgrade: None,
             },
             protos: checked.file.proto.compile(&directory).map_err(Error::new)?,
@@ -286,7 +286,7 @@ impl Adapter {
             inner,
             extra: Vec::new(),
             disk: None,
-            has_wipes: false,
+            watches_files: false,
             logs: None,
             key_log: None,
             workdir: None,
@@ -328,7 +328,7 @@ impl Adapter {
             upgrade,
             extra: self.extra.clone(),
             disk: self.disk,
-            has_wipes: self.has_wipes,
+            watches_files: self.watches_files,
             ..self.inner.source.clone()
         }
     }

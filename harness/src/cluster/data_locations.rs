@@ -17,15 +17,16 @@ impl Cluster {
         self.node(i).disk_use()
     }
 
-    /// Says which two nodes write to the same files, if any do.
-    #[must_use]
-    pub fn shared_files(&self) -> Option<String> {
-        let files: Vec<_> = (0..self.size()).map(|i| self.node(i).binary_files()).collect();
+    /// Says which two nodes write to the same files, if any do. On real hosts each has its own.
+    pub fn shared_files(&self) -> Result<Option<String>> {
+        let files = (0..self.size()).map(|i| self.node(i).written_files());
+        let files = files.collect::<Result<Vec<_>>>()?;
         let mut pairs = (0..self.size()).flat_map(|second| (0..second).map(move |i| (i, second)));
-        pairs.find_map(|(first, second)| {
-            let paths = quoted_paths(&(&files[first] & &files[second]))?;
+        Ok(pairs.find_map(|(first, second)| {
+            let (one, other) = (&files[first], &files[second]);
+            let paths = quoted_paths(&(&(&one.data & &other.all) | &(&one.all & &other.data)))?;
             Some(format!("{} and {} both write to {paths}", self.name(first), self.name(second)))
-        })
+        }))
     }
 
     /// See [`NodeAction::ReportOtherFiles`].

@@ -1,9 +1,7 @@
 //! The machine that a node runs on: its processes and its data.
 
-use super::fresh_directories::FreshDirectories;
-use super::inner_mounts::InnerMounts;
 use super::log_files;
-use super::open_files::OpenFiles;
+use super::outside::OutsideData;
 use crate::Result;
 use crate::adapter::{Adapter, Joining, NodePlace, Program, raftq};
 use crate::error::Context;
@@ -13,12 +11,9 @@ use crate::process::Launch;
 use crate::process_tree::ProcessTree;
 use crate::removal::remove_directory;
 use nix::sys::signal::Signal;
-use raftq_common::clock::{now_ns, since_1970};
-use raftq_common::not_data::NotData;
 use raftq_common::process::Stat;
-use raftq_core::rules::host_faults::{Activation, HostFault, Observed, Request, Watch};
+use raftq_core::rules::host_faults::{Activation, HostFault, Observed, Request, WrittenFiles};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::fs;
 use std::io::ErrorKind;
@@ -26,14 +21,10 @@ use std::os::fd::OwnedFd;
 use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;
 use std::process::ExitStatus;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 /// How long a node may take to end after SIGTERM.
 const STOP_MAX: Duration = Duration::from_secs(10);
-
-/// It continues "the wipe".
-const NOT_PLANNED: &str = "may not have reached all its data: raftq follows a node's other files \
-    only if the scenario has such a rule from the start, for example with `at: switch`";
 
 /// All that can be done to a node, on any host, whether or not raftq has started it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -84,10 +75,9 @@ pub trait Machine: Debug + Send {
     fn pids(&self) -> Vec<u32> {
         Vec::new()
     }
-    /// The binary files outside its data directory that it had open for writing when the load
-    /// began, if it runs on this host.
-    fn binary_files(&self) -> BTreeSet<PathBuf> {
-        BTreeSet::new()
+    /// What it has written outside its data directory, if it runs on this host.
+    fn written_files(&mut self) -> Result<WrittenFiles> {
+        Ok(WrittenFiles::default())
     }
     /// Becomes readable when the node ends, if it runs on this host.
     fn pidfd(&self) -> Option<&OwnedFd> {
@@ -108,32 +98,8 @@ pub struct LocalNode {
     /// Started for its disk, or for the first fault of its host.
     helper: Option<Helper>,
     is_formatted: bool,
-    watching: Watching,
-    /// Earlier files are not of this run.
-    created: SystemTime,
-    open_files: Option<OpenFiles>,
-    fresh: Option<FreshDirectories>,
-    /// What a restart has lost of those.
-    lost: Option<String>,
-    inner_mounts: InnerMounts,
-    has_run: bool,
-    losses: Losses,
+    outside: OutsideData,
     pub(super) holds: Holds,
-}
-
-#[derive(Debug, Default)]
-struct Losses {
-    is_wiped: bool,
-    has_lost_power: bool,
-}
-
-/// Whether a node's helper looks for data outside its data directory.
-#[derive(Debug, PartialEq, Eq)]
-enum Watching {
-    NotAsked,
-    /// The node runs among the helper's mounts.
-    Active,
-    Failed,
 }
 
 impl LocalNode {
@@ -149,16 +115,7 @@ impl LocalNode {
             exit: None,
             helper: None,
             is_formatted: false,
-            watching: Watching::NotAsked,
-            // The times of files lag behind the clock.
-            created: UNIX_EPOCH + Duration::from(since_1970() + now_ns())
-                - Duration::from_millis(50),
-            open_files: None,
-            fresh: None,
-            lost: None,
-            inner_mounts: InnerMounts::default(),
-            has_run: false,
-            losses: Losses::default(),
+            outside: OutsideData::new(adapter, &places[node].data),
             holds: Holds::default(),
         }
     }
@@ -187,7 +144,9 @@ impl LocalNode {
             family.signal(Signal::SIGKILL)?;
             self.release();
         }
-        family.kill().map(Some)
+        let status = family.kill();
+        self.outside.release();
+        status.map(Some)
     }
 
     fn write(&mut self, files: Vec<(PathBuf, String)>) -> Result<()> {
@@ -211,7 +170,7 @@ impl LocalNode {
         let launch = self.adapter.launch(&self.places, self.node, joining)?;
         self.write(launch.files).and_then(|()| self.watch()).context(|| name.clone())?;
         let (mut program, mut args) = (launch.program, launch.args);
-        let (is_watched, fresh) = (self.watching == Watching::Active, self.adapter.fresh_places());
+        let (is_watched, fresh) = (self.outside.is_watched(), self.adapter.fresh_places());
         // The launcher's mounts have to be seen before the node writes to them.
         let launcher_stops = (is_watched || !fresh.is_empty()) && !launch.launcher.is_empty();
         if !launch.launcher.is_empty() {
@@ -230,12 +189,10 @@ impl LocalNode {
             stderr: self.output.clone(),
             ended_by: Signal::SIGKILL,
         };
-        (self.exit, self.has_run) = (None, true);
-        let earlier = self.fresh.take();
-        self.lost = self.lost.take().or_else(|| earlier?.stored());
+        self.exit = None;
         let shares_mounts = self.is_formatted || is_watched;
         let host = self.helper.as_ref().filter(|_| shares_mounts).map(Helper::pid);
-        self.inner_mounts.start(host.unwrap_or(std::process::id()), &self.places[self.node].data);
+        self.outside.start(host.unwrap_or(std::process::id()));
         let family = ProcessTree::spawn(match &self.helper {
             Some(helper) => helper.gate(launch, shares_mounts, launcher_stops),
             None => launch,
@@ -246,93 +203,33 @@ impl LocalNode {
         }
         family.await_stop()?;
         let pids = family.pids();
-        self.fresh = pids.first().map(|pid| FreshDirectories::of(*pid, fresh, self.not_data()));
+        if let Some(pid) = pids.first() {
+            self.outside.adopt(*pid);
+        }
         if let Some(helper) = &mut self.helper {
             helper.ask(&Request::Adopt(pids))?;
         }
         self.family.insert(family).resume().map(drop)
     }
 
-    fn not_data(&self) -> NotData {
-        NotData::new(self.adapter.not_data(), &self.places[self.node].data)
-    }
-
-    /// Lets the helper look for data that a power failure or a wipe would miss.
+    /// Lets the helper look for data outside the data directory.
     fn watch(&mut self) -> Result<()> {
-        let plan = self.adapter.disk();
-        let may_lose = plan.is_some() || self.adapter.has_wipes();
-        if self.watching == Watching::NotAsked && may_lose && !self.not_data().has_all() {
-            let observed = self.ask(&Request::WatchOutside(Watch {
-                data: self.places[self.node].data.clone(),
-                not_data: self.adapter.not_data().to_vec(),
-                is_known_inside: self.adapter.keeps_data_inside(),
-                is_start_synced: plan.is_some_and(|plan| plan.sync_after_start),
-            }))?;
-            let has_failed = matches!(observed, Observed::Missed(_));
-            self.watching = if has_failed { Watching::Failed } else { Watching::Active };
+        if let Some(request) = self.outside.watch() {
+            let response = self.ask(&request)?;
+            self.outside.set_watch(&response);
         }
         Ok(())
-    }
-
-    /// Call it before the node ends. Only a loss of data makes these mounts matter.
-    fn search_mounts(&mut self) {
-        if self.adapter.disk().is_some() || self.adapter.has_wipes() {
-            let (pids, data) = (self.pids(), &self.places[self.node].data);
-            self.inner_mounts.search(&pids, data, self.adapter.not_data());
-        }
     }
 
     /// A miss instead, if a power failure has not reached the node's own mounts.
     fn report_disk_use(&mut self) -> Result<Observed> {
         let observed = self.ask(&Request::ReportDiskUse)?;
-        let missed = self.inner_mounts.found().filter(|_| self.losses.has_lost_power);
-        Ok(missed.map_or(observed, |what| Observed::Missed(format!("did not reach {what}"))))
-    }
-
-    fn begin_load(&mut self) -> Result<()> {
-        self.search_mounts();
-        if self.open_files.is_none() && self.family.is_some() {
-            self.open_files = Some(OpenFiles::of(&self.pids(), self.not_data(), self.created));
-        }
-        if self.watching == Watching::Active {
-            self.ask(&Request::BeginLoad)?;
-        }
-        Ok(())
-    }
-
-    /// Why a wipe may have left data, if so. It continues "the wipe".
-    fn doubt_of_wipe(&mut self) -> Result<Option<String>> {
-        let observed = match self.watching {
-            Watching::NotAsked => Observed::Done(Some(NOT_PLANNED.into())),
-            _ => self.ask(&Request::ReportWipes)?,
-        };
-        let open = self.open_files.as_ref().and_then(OpenFiles::kept);
-        let open = self.inner_mounts.found().or(open).map(|paths| format!("did not reach {paths}"));
-        Ok(match observed {
-            Observed::Missed(what) => Some(what),
-            other => open.or(other.remark().filter(|_| !self.adapter.keeps_data_inside())),
-        })
-    }
-
-    fn report_other_files(&mut self) -> Result<Observed> {
-        if self.losses.is_wiped
-            && let Some(what) = self.doubt_of_wipe()?
-        {
-            return Ok(Observed::Missed(format!("had a wipe that {what}")));
-        }
-        let older = self.open_files.as_ref().and_then(OpenFiles::older);
-        let older = older.map(|it| format!("has started with {it} from before this run"));
-        let lost = self.lost.as_ref().map(|it| {
-            format!("lost {it} at a restart, like all files in its `private_tmp` or `image`")
-        });
-        let mounted = self.inner_mounts.found().filter(|_| self.adapter.disk().is_some());
-        let mounted = mounted.map(|what| format!("may have lost {what}, which is not on its disk"));
-        Ok(Observed::Done(older.or(lost).or(mounted)))
+        Ok(self.outside.missed_by_power_failure().map_or(observed, Observed::Missed))
     }
 
     fn kill(&mut self) -> Result<()> {
         self.ended();
-        self.search_mounts();
+        self.outside.search_mounts(&self.pids());
         // A process that was exiting at that moment keeps its own status.
         let own = self.end_processes()?.filter(|it| it.signal() != Some(Signal::SIGKILL as i32));
         self.exit = self.exit.take().or(own.map(|status| status.to_string()));
@@ -341,7 +238,7 @@ impl LocalNode {
 
     fn stop(&mut self) -> Result<Option<String>> {
         self.ended();
-        self.search_mounts();
+        self.outside.search_mounts(&self.pids());
         let family = self.family.as_ref().filter(|_| self.exit.is_none());
         let first = family.and_then(|family| Stat::of(*family.pids().first()?));
         let was_exiting = first.is_some_and(Stat::is_ending);
@@ -370,13 +267,7 @@ impl LocalNode {
 
     fn wipe(&mut self) -> Result<()> {
         self.keep_log_files();
-        // `add` also wipes a node that has never run.
-        self.losses.is_wiped |= self.has_run;
-        // A new machine has none of these, either.
-        self.fresh = None;
-        if self.watching == Watching::Active {
-            self.ask(&Request::Wipe)?;
-        }
+        self.outside.wipe(self.helper.as_mut())?;
         let NodePlace { name, data, .. } = &self.places[self.node];
         // A disk of its own is formatted at the next start.
         if self.adapter.disk().is_some() {
@@ -426,14 +317,18 @@ impl Machine for LocalNode {
             }
             NodeAction::Wipe => self.wipe()?,
             NodeAction::Inject(fault) => {
-                self.losses.has_lost_power |= matches!(fault.fault, HostFault::PowerFailure(_));
+                if matches!(fault.fault, HostFault::PowerFailure(_)) {
+                    self.outside.lose_power();
+                }
                 self.ask(&Request::Adopt(self.pids()))?;
                 return self.ask(&Request::Inject(fault.clone()));
             }
             NodeAction::End(rule) => return self.ask(&Request::End(rule.clone())),
             NodeAction::Sync if self.is_formatted => return self.ask(&Request::Sync),
-            NodeAction::BeginLoad => self.begin_load()?,
-            NodeAction::ReportOtherFiles => return self.report_other_files(),
+            NodeAction::BeginLoad => self.outside.begin_load(&self.pids(), self.helper.as_mut())?,
+            NodeAction::ReportOtherFiles => {
+                return self.outside.report(&self.pids(), self.helper.as_mut());
+            }
             NodeAction::ReportDiskUse if self.helper.is_some() && self.adapter.disk().is_some() => {
                 return self.report_disk_use();
             }
@@ -445,6 +340,7 @@ impl Machine for LocalNode {
     fn ended(&mut self) -> Option<String> {
         if self.exit.is_none() {
             let status = self.family.as_mut()?.ended()?;
+            self.outside.release();
             self.exit =
                 Some(self.release().map_or(status.to_string(), |it| format!("{status}, {it}")));
         }
@@ -455,8 +351,8 @@ impl Machine for LocalNode {
         self.family.as_ref().map(ProcessTree::pids).unwrap_or_default()
     }
 
-    fn binary_files(&self) -> BTreeSet<PathBuf> {
-        self.open_files.as_ref().map(|files| files.binary.clone()).unwrap_or_default()
+    fn written_files(&mut self) -> Result<WrittenFiles> {
+        self.outside.written_files(&self.pids(), self.helper.as_mut())
     }
 
     fn pidfd(&self) -> Option<&OwnedFd> {

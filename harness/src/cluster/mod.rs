@@ -14,25 +14,22 @@
 //! start_errors    explains why a cluster has not come up
 //! listening       the ports at which a node listens
 //! panics          the panic in its log that ended it; log_files: its logs among its data
-//! data_reports    asks the nodes where they have kept their data
-//! open_files      a node's files outside its data directory; fresh_directories: what restarts lose
-//! inner_mounts    what it has mounted in its data directory
+//! data_locations  asks the nodes where they have kept their data
+//! outside         the evidence that a node has data outside its data directory
 //! members         adds, removes and replaces members; leadership and snapshots
 //! ```
 
 mod adapter_check;
-mod data_reports;
+mod data_locations;
 mod exit_monitor;
 mod exits;
 mod expected_exits;
-mod fresh_directories;
-mod inner_mounts;
 mod listening;
 mod log_files;
 mod machine;
 mod members;
 mod node;
-mod open_files;
+mod outside;
 mod panics;
 mod place;
 mod roles;

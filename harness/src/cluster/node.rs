@@ -13,8 +13,7 @@ use crate::text::on_terminal;
 use crate::{Error, Result};
 use raftq_common::disk_report::DiskReport;
 use raftq_common::host_fault::Script;
-use raftq_core::rules::host_faults::{Activation, HostFault, Observed};
-use std::collections::BTreeSet;
+use raftq_core::rules::host_faults::{Activation, HostFault, Observed, WrittenFiles};
 use std::fs::OpenOptions;
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -81,9 +80,9 @@ impl Node {
         self.machine.pids()
     }
 
-    /// See [`Machine::binary_files`].
-    pub(super) fn binary_files(&self) -> BTreeSet<PathBuf> {
-        self.machine.binary_files()
+    /// See [`Machine::written_files`].
+    pub(super) fn written_files(&mut self) -> Result<WrittenFiles> {
+        self.machine.written_files()
     }
 
     pub(super) fn new(
@@ -312,7 +311,7 @@ impl Node {
                 Observed::Disk(DiskReport::Held { at, last, ended }) => {
                     Observed::Disk(DiskReport::Held { at, last: hide(&last), ended })
                 }
-                Observed::Disk(_) | Observed::NotBack => observed,
+                Observed::Disk(_) | Observed::Files(_) | Observed::NotBack => observed,
             })
             .map_err(|e| Error::new(hide(&e.to_string())));
         let remark = done.clone().map_or_else(|e| Some(e.to_string()), Observed::remark);

@@ -4,6 +4,7 @@ mod data_outside;
 mod data_outside_generated;
 mod generated_disks;
 mod jvm;
+mod node_setups_generated;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;

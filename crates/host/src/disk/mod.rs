@@ -375,15 +375,7 @@ impl Disk {
     /// Removes what the node has mounted on its disk, as a restart of its host would.
     fn detach_mounts_of_node(&self) {
         let own = usize::from(self.root.is_some()) + usize::from(self.layer.is_some());
-        let parent = self.directory.parent().and_then(|parent| parent.canonicalize().ok());
-        let Some(top) = parent.zip(self.directory.file_name()).map(|(it, name)| it.join(name))
-        else {
-            return;
-        };
-        let all = mounts::own().into_iter().map(|mount| mount.at);
-        let mut all: Vec<_> = all.filter(|at| at.starts_with(&top)).collect();
-        all.sort();
-        for at in all.iter().skip(own) {
+        for at in mounts::points_in(&self.directory).iter().flatten().skip(own) {
             // It may have gone with one above it.
             let _ = umount2(at, MntFlags::MNT_DETACH | MntFlags::UMOUNT_NOFOLLOW);
         }

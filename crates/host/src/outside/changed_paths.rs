@@ -3,9 +3,9 @@
 //! No event shows that a name is looked up, or a size is read. So each change counts, even if it
 //! looks like settings or a cache. Only a log is excused, as long as the node does not read it.
 
-use super::path_state::{Entry, checksum};
+use super::path_state::{Entry, checksum, open};
 use nix::sys::fanotify::MaskFlags;
-use raftq_common::not_data::is_named_like_log;
+use raftq_common::not_data::{is_named_like_log, is_text_log};
 use raftq_common::text::quoted_path;
 use std::collections::BTreeMap;
 use std::io;
@@ -66,6 +66,13 @@ impl ChangedPaths {
         Ok(())
     }
 
+    /// The files and links that the node has made or written, and that still exist.
+    pub(super) fn written(&self) -> impl Iterator<Item = &Path> {
+        let exists = |path: &&Path| matches!(Entry::at(path), Ok(Entry::File(_) | Entry::Link(_)));
+        let written = self.0.iter().filter(|(_, touched)| touched.is_written);
+        written.map(|(path, _)| path.as_path()).filter(exists)
+    }
+
     /// The node's disk has lost what was not synced, or everything. `with_start` says whether that
     /// would have hit the files of the first start, too.
     pub(super) fn survivors(&self, with_start: bool) -> io::Result<Survivors> {
@@ -87,6 +94,14 @@ impl ChangedPaths {
             }
         }
         Ok(survivors)
+    }
+}
+
+/// Whether this is a log of text, or a link to a log.
+pub(super) fn is_log(path: &Path) -> bool {
+    match path.read_link() {
+        Ok(target) => is_named_like_log(&target),
+        Err(_) => open(path).is_some_and(|file| is_text_log(path, &file)),
     }
 }
 

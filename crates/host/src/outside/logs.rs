@@ -1,4 +1,4 @@
-//! Notices that a node reads or maps a log which has outlasted a power failure or a wipe.
+//! Notices that a node reads or maps a log which has outlasted a restart.
 
 use super::path_state::open;
 use crate::disk::REMOVED;

@@ -4,7 +4,7 @@
 //! ```text
 //! watcher.rs       collects the events
 //! changed_paths.rs the paths that the node has touched, and which of them count (path_state.rs)
-//! logs.rs          notices that it reads a log after a loss
+//! logs.rs          notices that it reads a log after a loss or a restart
 //! processes.rs     separates its events from those of other programs
 //! mounts.rs        chooses one of these for each mount:
 //!   file_systems.rs, directories.rs, mount_marks.rs
@@ -25,7 +25,7 @@ use crate::repeated::Repeated;
 use mounts::Mounts;
 use nix::sched::{CloneFlags, unshare};
 use raftq_common::not_data::NotData;
-use raftq_core::rules::host_faults::Watch;
+use raftq_core::rules::host_faults::{Watch, WrittenFiles};
 use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -92,6 +92,11 @@ impl DataOutside {
     /// The same, if the node cannot be watched at all.
     pub(crate) fn unwatched(&self) -> Option<String> {
         self.watching.as_ref().err().map(|why| not_followed(why))
+    }
+
+    /// The files that the node has written, and that still exist.
+    pub(crate) fn written_files(&self) -> Option<WrittenFiles> {
+        self.with_events(|watcher| watcher.written_files())
     }
 
     /// Does a job after the events so far.

@@ -1,13 +1,14 @@
 //! Passes the events of one node's files to its changes.
 
-use super::changed_paths::ChangedPaths;
+use super::changed_paths::{ChangedPaths, is_log};
 use super::logs::{Logs, READS};
 use super::mount_marks;
 use super::mounts::Mounts;
 use super::processes::Processes;
 use nix::sys::fanotify::Fanotify;
-use raftq_common::not_data::NotData;
+use raftq_common::not_data::{NotData, is_named_like_log};
 use raftq_common::text::quoted_paths;
+use raftq_core::rules::host_faults::WrittenFiles;
 use raftq_kernel::fanotify::descriptors::{self, Event};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -19,7 +20,9 @@ pub(super) struct Watcher {
     mounts: Mounts,
     processes: Processes,
     changes: ChangedPaths,
+    /// Those that have outlasted a loss, and those that have outlasted any restart.
     logs: Logs,
+    earlier_logs: Logs,
     /// For `logs` and the marks of mounts. Made when needed, since a user may have only 128.
     group: Option<Arc<Fanotify>>,
     /// Where raftq keeps the node's output.
@@ -42,6 +45,7 @@ impl Watcher {
             processes: Processes::default(),
             changes: ChangedPaths::default(),
             logs: Logs::default(),
+            earlier_logs: Logs::default(),
             group: None,
             outputs: BTreeSet::new(),
             steps: 0,
@@ -57,6 +61,10 @@ impl Watcher {
         self.processes = Processes::new(pids, self.logs.are_watched())?;
         self.steps = 0;
         self.mounts.start(disk);
+        for log in self.changes.written().filter(|path| is_named_like_log(path)) {
+            // It may be a link, or be gone.
+            let _ = group(&mut self.group).and_then(|it| self.earlier_logs.watch(&it, log));
+        }
         self.search(false)
     }
 
@@ -80,6 +88,14 @@ impl Watcher {
     pub(super) fn found(&self) -> Option<String> {
         let paths = quoted_paths(&(&self.survivors | &self.logs.read))?;
         Some(format!("did not reach {paths}, which the node had made, changed or removed"))
+    }
+
+    pub(super) fn written_files(&self) -> WrittenFiles {
+        let mut files = WrittenFiles::default();
+        for path in self.changes.written() {
+            files.add(path, is_log(path) && !self.earlier_logs.read.contains(path));
+        }
+        files
     }
 
     /// After an error, a change or a read may have gone unnoticed.
@@ -133,6 +149,7 @@ impl Watcher {
     fn note_file(&mut self, Event { mask, file, .. }: &Event) -> io::Result<()> {
         if mask.intersects(READS) {
             self.logs.note_read(file)?;
+            self.earlier_logs.note_read(file)?;
         }
         match &self.group {
             Some(group) if mask.intersects(mount_marks::CHANGES) => self.mounts.note(group, file),

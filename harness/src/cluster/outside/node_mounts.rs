@@ -1,48 +1,90 @@
-//! What a node has mounted in its data directory. Neither a power failure nor a wipe reaches that.
+//! What a node has mounted. Neither a power failure nor a wipe reaches a mount in its data
+//! directory, and a restart loses those of a namespace that raftq has made for it.
 
-use raftq_common::mounts::{self, Mount};
+use raftq_common::mounts::{self, Mount, Table};
 use raftq_common::not_data::NotData;
 use raftq_common::text::quoted_paths;
 use std::collections::BTreeSet;
+use std::mem::take;
 use std::path::{Path, PathBuf};
 
-#[derive(Debug, Default)]
-pub(super) struct InnerMounts {
-    /// The storage that raftq has given to the node for its last start.
+#[derive(Debug)]
+pub(super) struct NodeMounts {
+    data: PathBuf,
+    not_data: NotData,
+    /// The process among whose mounts the node has started, until the node has ended.
+    host: Option<u32>,
+    /// The storage that raftq has given to the node for that start.
     given: Option<(u64, PathBuf)>,
-    found: BTreeSet<PathBuf>,
+    /// The node's namespace, and the devices that it had at first. It would keep a disk mounted.
+    namespace: Option<(Table, BTreeSet<u64>)>,
+    in_data: BTreeSet<PathBuf>,
+    /// Their files have ended with that namespace.
+    vanished: BTreeSet<PathBuf>,
 }
 
-impl InnerMounts {
-    /// The node is about to start among the mounts of this process.
-    pub(super) fn start(&mut self, pid: u32, data: &Path) {
-        self.given = storage_of(&resolved(data), &mounts::of(pid).unwrap_or_default());
+impl NodeMounts {
+    pub(super) fn new(data: &Path, not_data: NotData) -> Self {
+        let (host, given, namespace, in_data, vanished) = Default::default();
+        Self { data: data.into(), not_data, host, given, namespace, in_data, vanished }
     }
 
-    /// Looks at the mounts of the node's processes. `not_data` are the adapter's patterns.
-    pub(super) fn search(&mut self, pids: &[u32], data: &Path, not_data: &[String]) {
-        let (data, not_data) = (resolved(data), NotData::listing(not_data));
-        for all in pids.iter().filter_map(|pid| mounts::of(*pid)) {
-            let is_replaced = storage_of(&data, &all) != self.given;
+    /// The node is about to start among the mounts of this process. Returns what it has lost.
+    pub(super) fn start(&mut self, host: u32) -> Option<String> {
+        self.release();
+        self.data = mounts::resolved(&self.data).unwrap_or_else(|_| self.data.clone());
+        self.host = Some(host);
+        self.given = storage_of(&self.data, &mounts::of(host).unwrap_or_default());
+        described(&take(&mut self.vanished))
+    }
+
+    /// This process has the mounts that raftq makes for the node.
+    pub(super) fn adopt(&mut self, pid: u32) {
+        self.namespace = Table::of(pid).ok().map(|table| {
+            let devices = table.read().into_iter().flatten().map(|mount| mount.device).collect();
+            (table, devices)
+        });
+    }
+
+    /// Looks at the mounts that the node has started with, and at those of these processes.
+    pub(super) fn search(&mut self, pids: &[u32]) {
+        let at_start = self.namespace.as_ref().and_then(|(table, _)| table.read().ok());
+        let of_processes = self.host.iter().chain(pids).filter_map(|pid| mounts::of(*pid));
+        for all in of_processes.chain(at_start) {
+            let is_replaced = storage_of(&self.data, &all) != self.given;
             let is_inner = |mount: &Mount| {
                 mount.is_writable
-                    && mount.at.starts_with(&data)
-                    && (mount.at != data || is_replaced)
+                    && mount.at.starts_with(&self.data)
+                    && (mount.at != self.data || is_replaced)
             };
             let inner = all.into_iter().filter(is_inner).map(|mount| mount.at);
-            self.found.extend(inner.filter(|at| !not_data.has(at)));
+            self.in_data.extend(inner.filter(|at| !self.not_data.has(at)));
         }
     }
 
-    pub(super) fn found(&self) -> Option<String> {
-        Some(format!("what is mounted at {}", quoted_paths(&self.found)?))
+    /// The node has ended, perhaps by itself.
+    pub(super) fn release(&mut self) {
+        self.search(&[]);
+        let (host, namespace) = (self.host.take(), self.namespace.take());
+        let Some((table, mut lasting)) = namespace else { return };
+        lasting.extend(host.and_then(mounts::of).into_iter().flatten().map(|mount| mount.device));
+        let is_lost = |mount: &Mount| {
+            ["tmpfs", "ramfs"].contains(&mount.kind.as_str())
+                && mount.is_writable
+                && !lasting.contains(&mount.device)
+                && !self.not_data.has(&mount.at)
+        };
+        self.vanished =
+            table.read().into_iter().flatten().filter(is_lost).map(|it| it.at).collect();
+    }
+
+    pub(super) fn in_data(&self) -> Option<String> {
+        described(&self.in_data)
     }
 }
 
-/// As `mountinfo` has it. The directory itself may be a disk that hangs.
-fn resolved(data: &Path) -> PathBuf {
-    let parent = data.parent().and_then(|parent| parent.canonicalize().ok());
-    parent.zip(data.file_name()).map_or_else(|| data.into(), |(parent, name)| parent.join(name))
+fn described(mount_points: &BTreeSet<PathBuf>) -> Option<String> {
+    Some(format!("what is mounted at {}", quoted_paths(mount_points)?))
 }
 
 /// The device of a directory, and its path there.

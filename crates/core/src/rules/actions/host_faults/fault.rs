@@ -5,9 +5,35 @@ use crate::time::Nanos;
 use raftq_common::disk_report::DiskReport;
 use raftq_common::{Error, Result};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
 
 /// What was done, if there is more to say than that it was done.
 pub type Remark = Option<String>;
+
+/// Files that a node has written.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WrittenFiles {
+    /// With the logs.
+    pub all: BTreeSet<PathBuf>,
+    /// Those on which it may depend.
+    pub data: BTreeSet<PathBuf>,
+}
+
+impl WrittenFiles {
+    /// Adds one. JSON has only paths that are text.
+    pub fn add(&mut self, path: &Path, is_log: bool) {
+        let path = PathBuf::from(path.to_string_lossy().as_ref());
+        self.data.extend((!is_log).then(|| path.clone()));
+        self.all.insert(path);
+    }
+
+    /// Adds those of another source.
+    pub fn extend(&mut self, other: Self) {
+        self.all.extend(other.all);
+        self.data.extend(other.data);
+    }
+}
 
 /// What was observed of an action on a node that has not failed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -17,6 +43,8 @@ pub enum Observed {
     Missed(String),
     /// The operations that a fault of the disk has met.
     Disk(DiskReport),
+    /// The files outside its data directory that a node has written.
+    Files(WrittenFiles),
     /// The node is on its way back. The action has to be repeated until it is.
     NotBack,
     /// It had its effect.
@@ -35,6 +63,7 @@ impl Observed {
             Self::Missed(why) => Some(why),
             Self::Disk(report) => Some(report.to_string()),
             Self::NotBack => Some("it does not listen at its peer port again".into()),
+            Self::Files(_) => None,
             Self::Done(remark) => remark,
         }
     }

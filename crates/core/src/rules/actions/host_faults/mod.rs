@@ -42,7 +42,7 @@ use raftq_common::host_fault::{Damage, IoFault, Script, Skew};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-pub use fault::{Context, Fault, Impact, Needs, Observed, Properties, Remark};
+pub use fault::{Context, Fault, Impact, Needs, Observed, Properties, Remark, WrittenFiles};
 pub use request::{Activation, Notice, Request, Response, Watch};
 
 /// Defines [`HostFault`], [`HostAction`] and the list of grammars.

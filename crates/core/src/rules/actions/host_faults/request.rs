@@ -75,6 +75,8 @@ pub enum Request {
     /// The response is a miss if data outside may have outlasted a wipe. It has a remark if the
     /// node could not be watched. Either text continues "the wipe".
     ReportWipes,
+    /// The response lists the files outside that the node has written, and closed.
+    ReportFiles,
     /// The node has started.
     BeginLoad,
     /// Count the node's changes of its disk from now on. If the disk has lost its power since the
