@@ -79,6 +79,10 @@ pub trait Machine: Debug + Send {
     fn written_files(&mut self) -> Result<WrittenFiles> {
         Ok(WrittenFiles::default())
     }
+    /// Whether that has only the files that were open, although others may matter.
+    fn misses_closed_files(&self) -> bool {
+        false
+    }
     /// Becomes readable when the node ends, if it runs on this host.
     fn pidfd(&self) -> Option<&OwnedFd> {
         None
@@ -353,6 +357,10 @@ impl Machine for LocalNode {
 
     fn written_files(&mut self) -> Result<WrittenFiles> {
         self.outside.written_files(&self.pids(), self.helper.as_mut())
+    }
+
+    fn misses_closed_files(&self) -> bool {
+        self.outside.has_failed_to_watch() && !self.adapter.keeps_data_inside()
     }
 
     fn pidfd(&self) -> Option<&OwnedFd> {

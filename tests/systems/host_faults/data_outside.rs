@@ -118,9 +118,13 @@ fn a_wipe_that_leaves_data_is_undecided() {
     }
 }
 
-/// Runs as a root that cannot use fanotify.
 fn replace_unwatched(directory: &Scratch, cluster: &str) -> Output {
     fs::write(directory.path().join("s.yaml"), scenario(cluster, REPLACE)).expect("it is written");
+    run_unwatched(directory)
+}
+
+/// Runs `s.yaml` as a root that cannot use fanotify.
+fn run_unwatched(directory: &Scratch) -> Output {
     let mut raftq = Command::new("unshare");
     raftq.args(["--map-root-user", "--net", "--mount", RAFTQ, "run", "s.yaml"]);
     raftq.current_dir(directory.path()).output().expect("raftq")
@@ -143,6 +147,22 @@ fn a_wipe_that_is_not_watched_counts_only_if_the_data_is_known_to_be_inside() {
         assert_eq!(ran.status.code(), Some(code), "{adapter}: {ran:?}");
         let is_named = String::from_utf8_lossy(&ran.stdout).contains("could not follow its other");
         assert_eq!(is_named, code == 2, "{ran:?}");
+    }
+}
+
+#[test]
+fn a_violation_says_if_closed_files_were_not_seen() {
+    let directory = Scratch::new("rqunit").expect("a directory");
+    let write = |name, text| fs::write(directory.path().join(name), text).expect("it is written");
+    let steps = "steps: [{ node: n1, do: crash, for: 100ms }, { until: done }]\nchecks: [durable]";
+    write("s.yaml", scenario("adapter: ./a.yaml, nodes: 1", steps));
+    for (file, code) in [("wal", 1), ("other", 0)] {
+        let before = format!("before: [{{ command: [rm, -rf, '{{{{ node.data }}}}/{file}'] }}]");
+        write("a.yaml", EMBEDDED.replace("join_args:", &format!("{before}\n  join_args:")));
+        let ran = run_unwatched(&directory);
+        assert_eq!(ran.status.code(), Some(code), "{ran:?}");
+        let has_note = String::from_utf8_lossy(&ran.stdout).contains("could not follow the nodes'");
+        assert_eq!(has_note, code == 1, "{ran:?}");
     }
 }
 

@@ -157,6 +157,25 @@ fn a_file_that_nodes_share_may_explain_a_violation() {
 }
 
 #[test]
+fn a_mount_that_is_made_once_outlasts_a_restart_or_explains_the_loss() {
+    let crash = [json!({ "node": "n1", "do": "crash", "for": "100ms" })];
+    for (has_private_tmp, code) in [(false, 0), (true, 2)] {
+        let directory = Scratch::new("rqunit").expect("a directory");
+        let own = directory.path().display();
+        let script = format!(
+            "[ -e {own}/at ] || {{ mkdir {own}/at {own}/store; ln -s {own}/at/wal $0/wal; \
+             touch {own}/at/wal {own}/store/wal; mount --bind {own}/store {own}/at; }}"
+        );
+        let keys = [("private_tmp", json!(has_private_tmp)), ("before", shell(&script))];
+        let ran = run(&directory, &keys, 1, &crash);
+        let at = directory.path().join("at");
+        let _ = nix::mount::umount2(&at, nix::mount::MntFlags::MNT_DETACH);
+        assert_eq!(ran.code, Some(code), "{}", ran.said());
+        assert_eq!(ran.said().contains("n1 lost what is mounted at"), code == 2, "{}", ran.said());
+    }
+}
+
+#[test]
 fn a_file_of_an_earlier_run_may_explain_a_violation_even_if_it_is_closed() {
     let directory = Scratch::new("rqunit").expect("a directory");
     let script = format!("rm -rf $0/wal; echo 1 >>{}/applied", directory.path().display());

@@ -102,6 +102,11 @@ impl OutsideData {
         self.watching == Watching::Active
     }
 
+    /// Whether its files should have been followed, and could not be.
+    pub(super) fn has_failed_to_watch(&self) -> bool {
+        self.watching == Watching::Failed
+    }
+
     /// The node is about to start among the mounts of the process `host`.
     pub(super) fn start(&mut self, host: u32) {
         self.has_run = true;

@@ -16,10 +16,10 @@ pub(super) struct NodeMounts {
     host: Option<u32>,
     /// The storage that raftq has given to the node for that start.
     given: Option<(u64, PathBuf)>,
-    /// The node's namespace, and the devices that it had at first. It would keep a disk mounted.
-    namespace: Option<(Table, BTreeSet<u64>)>,
+    /// The node's namespace, after the mounts that it had at first. It would keep a disk mounted.
+    namespace: Option<(Vec<Mount>, Table)>,
     in_data: BTreeSet<PathBuf>,
-    /// Their files have ended with that namespace.
+    /// They have ended with that namespace, though on a real host they would stay.
     vanished: BTreeSet<PathBuf>,
 }
 
@@ -40,15 +40,12 @@ impl NodeMounts {
 
     /// This process has the mounts that raftq makes for the node.
     pub(super) fn adopt(&mut self, pid: u32) {
-        self.namespace = Table::of(pid).ok().map(|table| {
-            let devices = table.read().into_iter().flatten().map(|mount| mount.device).collect();
-            (table, devices)
-        });
+        self.namespace = Table::of(pid).and_then(|table| Ok((table.read()?, table))).ok();
     }
 
     /// Looks at the mounts that the node has started with, and at those of these processes.
     pub(super) fn search(&mut self, pids: &[u32]) {
-        let at_start = self.namespace.as_ref().and_then(|(table, _)| table.read().ok());
+        let at_start = self.namespace.as_ref().and_then(|(_, table)| table.read().ok());
         let of_processes = self.host.iter().chain(pids).filter_map(|pid| mounts::of(*pid));
         for all in of_processes.chain(at_start) {
             let is_replaced = storage_of(&self.data, &all) != self.given;
@@ -66,16 +63,17 @@ impl NodeMounts {
     pub(super) fn release(&mut self) {
         self.search(&[]);
         let (host, namespace) = (self.host.take(), self.namespace.take());
-        let Some((table, mut lasting)) = namespace else { return };
-        lasting.extend(host.and_then(mounts::of).into_iter().flatten().map(|mount| mount.device));
+        let Some((mut lasting, table)) = namespace else { return };
+        lasting.extend(host.and_then(mounts::of).into_iter().flatten());
         let is_lost = |mount: &Mount| {
-            ["tmpfs", "ramfs"].contains(&mount.kind.as_str())
-                && mount.is_writable
-                && !lasting.contains(&mount.device)
-                && !self.not_data.has(&mount.at)
+            let is_same = |it: &Mount| {
+                it.id == mount.id
+                    || (it.device, &it.root, &it.at) == (mount.device, &mount.root, &mount.at)
+            };
+            !lasting.iter().any(is_same) && !self.not_data.has(&mount.at)
         };
-        self.vanished =
-            table.read().into_iter().flatten().filter(is_lost).map(|it| it.at).collect();
+        let all = table.read().into_iter().flatten();
+        self.vanished = all.filter(is_lost).map(|mount| mount.at).collect();
     }
 
     pub(super) fn in_data(&self) -> Option<String> {
