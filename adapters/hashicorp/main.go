@@ -12,6 +12,7 @@
 package main
 
 import (
+	"encoding/json"
 	"flag"
 	"log"
 	"net"
@@ -45,6 +46,12 @@ func main() {
 		"without a majority for so long a candidate starts the next election")
 	flag.DurationVar(&config.LeaderLeaseTimeout, "lease", config.LeaderLeaseTimeout,
 		"without answers of a majority for so long a leader steps down")
+	cached := flag.Int("log-cache", 0, "keep so many of the last `entries` in memory")
+	var changes []string
+	flag.Func("config", "fields of raft.Config, in `JSON`", func(text string) error {
+		changes = append(changes, text)
+		return nil
+	})
 	flag.Parse()
 
 	config.LocalID = raft.ServerID(*name)
@@ -53,6 +60,11 @@ func main() {
 	config.SnapshotInterval = 500 * time.Millisecond
 	// A follower that is further behind than this gets a snapshot.
 	config.TrailingLogs = *every / 8
+	for _, text := range changes {
+		fields := json.NewDecoder(strings.NewReader(text))
+		fields.DisallowUnknownFields()
+		must(fields.Decode(config))
+	}
 
 	nodes := parse(*all)
 	var own node
@@ -84,6 +96,11 @@ func main() {
 	must(err)
 	transport, err := raft.NewTCPTransport(own.Peer, address, 3, 2*time.Second, os.Stderr)
 	must(err)
+	var entries raft.LogStore = disk
+	if *cached > 0 {
+		entries, err = raft.NewLogCache(*cached, disk)
+		must(err)
+	}
 	keys := &store{keys: map[string]string{}, trace: *trace}
 	started, err := raft.HasExistingState(disk, disk, snapshots)
 	must(err)
@@ -91,7 +108,7 @@ func main() {
 		// Before the node runs: once a peer has given it a term, this fails.
 		must(raft.BootstrapCluster(config, disk, disk, snapshots, transport, members))
 	}
-	r, err := raft.NewRaft(config, keys, disk, disk, snapshots, transport)
+	r, err := raft.NewRaft(config, keys, entries, disk, snapshots, transport)
 	must(err)
 
 	s := &server{raft: r, keys: keys, own: own, nodes: nodes}

@@ -26,6 +26,7 @@ type Error = Box<dyn std::error::Error + Send + Sync>;
 
 /// One node of a key-value server that runs on openraft.
 #[derive(Parser)]
+#[command(args_override_self = true)]
 struct Args {
     /// The id of this node. Node 1 initializes the cluster, unless it joins.
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
@@ -52,6 +53,12 @@ struct Args {
     /// How many entries of a snapshot stay in the log.
     #[arg(long, default_value_t = 1000)]
     keep_entries: u64,
+    /// The fewest entries that are removed from the log at once.
+    #[arg(long, default_value_t = Config::default().purge_batch_size)]
+    purge_batch: u64,
+    /// The most entries in one append.
+    #[arg(long, default_value_t = Config::default().max_payload_entries)]
+    entries_per_append: u64,
     /// The time between heartbeats.
     #[arg(long, default_value_t = 100)]
     heartbeat_ms: u64,
@@ -103,6 +110,8 @@ async fn main() -> Result<(), Error> {
             .snapshot_every
             .map_or(SnapshotPolicy::Never, SnapshotPolicy::LogsSinceLast),
         max_in_snapshot_log_to_keep: args.keep_entries,
+        purge_batch_size: args.purge_batch,
+        max_payload_entries: args.entries_per_append,
         enable_pre_vote: Some(false),
         // The commit index is not saved, so a leader that resumes its term could read stale data.
         enable_leader_restore: Some(false),

@@ -109,6 +109,12 @@ impl RunState<'_> {
     ) -> Result<Cluster, Error> {
         let (run, scenario) = (self.run, &self.run.scenario);
         if let Some((running, keys)) = run.running.as_ref().zip(keys) {
+            if !scenario.settings.is_empty() {
+                return Err(Error::input_with_hint(
+                    "raftq cannot change the settings of a running cluster",
+                    "remove `cluster.settings`, and give the nodes these settings yourself",
+                ));
+            }
             let adapter = keys.adapter.clone().with_logs(&run.directory);
             let (cluster, host) = running.adopt(&adapter, fleet, &run.directory)?;
             self.foreign.replace(Some(host));
@@ -124,6 +130,7 @@ impl RunState<'_> {
         let faults: Vec<_> = table.faults.into_iter().filter_map(|fault| fault.host).collect();
         let adapter = adapter
             .with_key_log(secrets.map(|it| it.own_key_log()).transpose()?)
+            .with_settings(&scenario.settings)?
             .with_disk(scenario.disk, &faults)
             .with_watched_files(has_wipes || may_share_files)
             .with_sync_after_start(scenario.sync_after_start)

@@ -49,6 +49,7 @@ pub(super) struct ClusterFields {
     pub(super) disk: Option<FileSystem>,
     pub(super) sync_after_start: bool,
     pub(super) args: Vec<At<String>>,
+    pub(super) settings: raftq_harness::adapter::ChosenSettings,
 }
 
 /// Where the rules are.

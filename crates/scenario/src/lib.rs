@@ -85,6 +85,8 @@ pub struct Scenario {
     pub sync_after_start: bool,
     /// Further arguments of every node.
     pub args: Vec<String>,
+    /// The values that it chooses for settings of its adapter.
+    pub settings: raftq_harness::adapter::ChosenSettings,
     /// Seed of all random decisions.
     pub seed: u64,
     /// What clients do. All loads run at the same time.
@@ -247,7 +249,7 @@ impl Scenario {
     }
 
     /// Refuses a scenario without clients for a system that can have some, and a size of the
-    /// cluster that the system does not have.
+    /// cluster or a setting that the system does not have.
     pub fn check_adapter(&self, adapter: &Adapter) -> Result<(), Report> {
         let size = adapter.size_near(self.nodes as usize);
         if self.loads.is_empty() && adapter.promises().len() > 1 {
@@ -255,6 +257,8 @@ impl Scenario {
         } else if size != self.nodes as usize && self.names.is_empty() {
             let why = format!("this adapter has no cluster of {} nodes", self.nodes);
             Err(self.refuse_rule(&why, &format!("pass --nodes {size}, or see `node.sizes`")))
+        } else if let Err(wrong) = adapter.clone().with_settings(&self.settings) {
+            Err(self.refuse_adapter(&wrong.to_string()))
         } else {
             Ok(())
         }
@@ -403,6 +407,7 @@ impl Scenario {
             nodes: replace.nodes.unwrap_or(cluster.nodes),
             topology: replace.topology.unwrap_or(cluster.topology),
             args,
+            settings: cluster.settings,
             disk: cluster.disk,
             sync_after_start: cluster.sync_after_start,
             upgrade_to: cluster.upgrade_to,

@@ -16,6 +16,7 @@ use raftq_core::yaml::diagnostic::{Diagnostic, quote};
 use raftq_core::yaml::document::{Node, Value};
 use raftq_core::yaml::reader::{Object, Reader};
 use raftq_core::yaml::validate::{InvalidValue, did_you_mean, is_word};
+use raftq_harness::adapter::ChosenSettings;
 use raftq_harness::clients::Sticky;
 use raftq_harness::history::Function;
 use raftq_harness::workloads::{self, Settings, Unit, Workload};
@@ -47,6 +48,7 @@ const CLUSTER_KEYS: &[&str] = &[
     "disk",
     "sync_after_start",
     "args",
+    "settings",
     "optional",
     "protocol",
     "default_protocol",
@@ -273,6 +275,7 @@ fn cluster(reader: &mut Reader<'_>, node: &Node) -> Option<ClusterFields> {
         nodes: reader.field(&object, "nodes", nodes).map_or(3, |nodes| to_u32(nodes.value)),
         topology: topology.map_or_else(TopologyWord::default, |word| word.value),
         args: reader.field(&object, "args", args).unwrap_or_default(),
+        settings: reader.field(&object, "settings", chosen_settings).unwrap_or_default(),
         disk: reader.field(&object, "disk", |r, node| r.one_of(node, DISKS)).map(|disk| disk.value),
         sync_after_start: reader
             .field(&object, "sync_after_start", Reader::boolean)
@@ -290,6 +293,17 @@ fn cluster(reader: &mut Reader<'_>, node: &Node) -> Option<ClusterFields> {
         adapter: reader.field(&object, "adapter", Reader::text)?,
     };
     Some(fields)
+}
+
+fn chosen_settings(reader: &mut Reader<'_>, node: &Node) -> Option<ChosenSettings> {
+    let all = serde_json::from_value::<ChosenSettings>(node.to_json()).ok();
+    let is_plain = |it: &serde_json::Value| it.is_number() || it.is_string() || it.is_boolean();
+    let all = all.filter(|all| all.values().all(is_plain));
+    if all.is_none() {
+        let wrong = Diagnostic::error("each setting needs one number, text or boolean");
+        reader.report(wrong.at(node.span).help("write `settings: { pre-vote: true }`"));
+    }
+    all
 }
 
 fn load(reader: &mut Reader<'_>, node: &Node) -> Option<Load> {

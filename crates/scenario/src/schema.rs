@@ -290,6 +290,14 @@ fn cluster() -> Value {
             &json!({ "type": "array", "items": typed("string") }),
             "Additional arguments for each node. Default: none.",
         ),
+        key(
+            "settings",
+            &json!({
+                "type": "object",
+                "additionalProperties": { "type": ["string", "number", "boolean"] },
+            }),
+            "Values for the `settings` that the adapter lists. Default: none.",
+        ),
     ]);
     cluster["required"] = json!(["adapter"]);
     cluster

@@ -52,6 +52,9 @@ impl Scenario {
             "topology": topology.map(|word| word.get_name().to_owned()),
             "args": (!self.args.is_empty()).then_some(&self.args),
         });
+        if !self.settings.is_empty() {
+            tree["cluster"]["settings"] = json!(self.settings);
+        }
         if let Some(path) = &self.default_protocol {
             tree["cluster"]["default_protocol"] = path.to_string_lossy().into();
         }

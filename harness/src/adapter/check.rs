@@ -250,9 +250,21 @@ impl<'t> Checker<'t> {
         }
     }
 
+    fn settings(&mut self, tree: &Node, file: &AdapterFile) {
+        let texts = tree.get("node").map(|node| tree::texts(node, None)).unwrap_or_default();
+        let is_in_node = texts.iter().any(|(text, _)| text.contains("settings"));
+        for (name, setting) in &file.settings {
+            if setting.args.is_empty() && setting.env.is_empty() && !is_in_node {
+                let why = "no node gets it; add `args` or `env`, or use it in a template of `node`";
+                self.wrong(tree.locate(&["settings", name]), &format!("settings.{name}"), why);
+            }
+        }
+    }
+
     /// Checks what a schema cannot express.
     fn meaning(&mut self, tree: &Node, file: &AdapterFile) {
         self.has_no_data(tree, file);
+        self.settings(tree, file);
         self.header_names(tree, &["headers"], &file.headers);
         self.header_names(tree, &["connect", "headers"], &file.connect.headers);
         let protos = file.proto.compile(self.directory).unwrap_or_else(|why| {

@@ -95,9 +95,28 @@ pub(super) struct AdapterFile {
         "enum": ["add", "remove", "transfer", "compact", "defragment", "add_learner", "promote"]
     }))]
     pub(super) admin: BTreeMap<Admin, AdminRequest>,
+    /// Settings of the system, by name. A hunt draws their values, and `cluster.settings` of a
+    /// scenario chooses them.
+    #[serde(default)]
+    pub(super) settings: BTreeMap<String, SettingFields>,
     /// Named variants, each with its changes to the keys above.
     #[serde(default)]
     pub(super) variants: BTreeMap<String, Map<String, Value>>,
+}
+
+/// A setting of the system. If a run chooses it, the templates of `node` have `settings.NAME`.
+#[derive(Debug, Clone, Deserialize, JsonSchema)]
+pub(super) struct SettingFields {
+    /// The numbers, texts or booleans that a hunt draws. The system has to keep its promises with
+    /// each, in any combination with those of other settings.
+    #[schemars(extend("items" = { "type": ["string", "number", "boolean"] }))]
+    pub(super) values: Vec<Value>,
+    /// Additional arguments of each node, with `{{ value }}`.
+    #[serde(default)]
+    pub(super) args: Vec<Template>,
+    /// Additional environment variables, with `{{ value }}`.
+    #[serde(default)]
+    pub(super) env: BTreeMap<String, Template>,
 }
 
 /// The program that is started for each node.

@@ -41,8 +41,8 @@ impl Adapter {
         }
         let node = &self.inner.file.node;
         let members: Vec<_> = joining.members.iter().map(|&i| about(nodes, i)).collect();
-        let context =
-            minijinja::context! { members, joined => joining.joined, ..cluster_fields(nodes, i) };
+        let (joined, settings) = (joining.joined, &self.settings);
+        let context = minijinja::context! { members, joined, settings, ..cluster_fields(nodes, i) };
         let join_args = node.join_args.iter().filter(|_| joining.joined);
         let fill = |text: &str| self.inner.fill(text, &context);
         let program = fill(&node.program.0).context(|| "node.program".into())?;
@@ -56,7 +56,8 @@ impl Adapter {
             (program, Vec::new())
         };
         let args = node.args.iter().chain(&node.more_args).chain(join_args).map(|arg| fill(&arg.0));
-        let filled = args.collect::<Result<Vec<_>>>()?;
+        let mut filled = args.collect::<Result<Vec<_>>>()?;
+        let of_settings = self.apply_settings(&context, &mut filled)?;
         // No argument can contain a NUL, so a loop can end each of several with one.
         let args = filled.iter().flat_map(|it| it.strip_suffix('\0').unwrap_or(it).split('\0'));
         let args = first.iter().map(String::as_str).chain(args);
@@ -71,6 +72,7 @@ impl Adapter {
         let directory = self.directory().map(|path| Ok((PWD.into(), path.display().to_string())));
         let key_log = self.key_log.clone().map(|path| Ok(("SSLKEYLOGFILE".into(), path)));
         let env = image.into_iter().flat_map(Image::env).map(Ok).chain(env);
+        let env = env.chain(of_settings.into_iter().map(Ok));
         let mut launch = NodeLaunch {
             // With another `PWD`, a relative path would name another file.
             program: if node.env.contains_key(PWD) {
@@ -104,6 +106,25 @@ impl Adapter {
             launch.launcher.extend(texts.chain([data, "--private-tmp".into()]));
         }
         Ok(launch)
+    }
+
+    /// Adds the arguments of the chosen settings, and returns their environment variables.
+    fn apply_settings(
+        &self,
+        fields: &minijinja::Value,
+        args: &mut Vec<String>,
+    ) -> Result<Vec<(String, String)>> {
+        let mut env = Vec::new();
+        for (setting, value) in self.chosen_settings() {
+            let fields = minijinja::context! { value, ..fields.clone() };
+            for arg in &setting.args {
+                args.push(self.inner.fill(&arg.0, &fields)?);
+            }
+            for (name, text) in &setting.env {
+                env.push((name.clone(), self.inner.fill(&text.0, &fields)?));
+            }
+        }
+        Ok(env)
     }
 
     /// Whether the other nodes of a new cluster start only when the first one leads.

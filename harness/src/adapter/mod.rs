@@ -18,6 +18,7 @@
 //! image     the container image that nodes are started from
 //! layout    where nodes can run; ports: one of their ports
 //! launch    the command line of a node; data_places: where it keeps its data
+//! settings  the values that a run can choose; portable: the adapter for another host
 //! steps     requests after the start of a node, and the values that they keep
 //! secret    passwords and tokens, from the environment or a file, which are never shown
 //! log       the output of programs that may print secrets
@@ -61,6 +62,7 @@ mod lookups;
 mod members;
 mod package;
 mod paths;
+mod portable;
 mod ports;
 mod preflight;
 mod program;
@@ -71,6 +73,7 @@ mod response;
 mod running;
 mod secret;
 mod session;
+mod settings;
 mod status;
 mod steps;
 mod template;
@@ -111,12 +114,14 @@ pub use launch::NodeLaunch;
 pub(crate) use log::CleanLog;
 pub use members::{Member, Resolve, gives_up_tls, is_same_place, place_at};
 pub use paths::{Explains, NotFound};
+pub use portable::Portable;
 pub use preflight::{EarlierData, Preflight};
 pub use program::Program;
 pub use protos::Protos;
 pub(crate) use request_id::REPEATED_ID;
 pub use running::{FAILOVER_WITHIN, Harm, HealthReport, Inspector, ListedMember};
 pub use secret::Secrets;
+pub use settings::ChosenSettings;
 pub use status::LeaderSource;
 pub use unmatched::Unmatched;
 
@@ -154,6 +159,7 @@ pub const SMALL_LOG: &str = "small-log";
 pub struct Adapter {
     inner: Arc<Inner>,
     extra: Vec<String>,
+    settings: ChosenSettings,
     disk: Option<DiskPlan>,
     /// Whether the files of a node are followed even without a disk.
     watches_files: bool,
@@ -167,35 +173,6 @@ pub struct Adapter {
     prefix: String,
     /// That of the file, unless it was replaced.
     protocol: Option<Protocol>,
-}
-
-/// An adapter as it is sent to another host. That host finds programs, secrets and certificates
-/// itself.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct Portable {
-    name: String,
-    text: String,
-    origin: PathBuf,
-    variants: Vec<String>,
-    extra: Vec<String>,
-    disk: Option<DiskPlan>,
-    #[serde(default)]
-    watches_files: bool,
-    upgrade: Option<String>,
-}
-
-impl Portable {
-    /// Loads the adapter on this host.
-    pub fn load(&self) -> Result<Adapter> {
-        let variants: Vec<&str> = self.variants.iter().map(String::as_str).collect();
-        let adapter = Adapter::read(&self.text, &self.origin, &self.name, &variants)?;
-        let adapter = adapter.with_upgrade(self.upgrade.as_deref())?;
-        Ok(Adapter {
-            disk: self.disk,
-            watches_files: self.watches_files,
-            ..adapter.with_extra(&self.extra)
-        })
-    }
 }
 
 #[derive(Debug)]
@@ -257,6 +234,7 @@ impl Adapter {
                 origin: std::path::absolute(origin).unwrap_or_default(),
                 variants: variants.iter().map(ToString::to_string).collect(),
                 extra: Vec::new(),
+                settings: ChosenSettings::new(),
                 disk: None,
                 watches_files: false,
                 upgrade: None,
@@ -285,6 +263,7 @@ impl Adapter {
             protocol: inner.file.protocol,
             inner,
             extra: Vec::new(),
+            settings: ChosenSettings::new(),
             disk: None,
             watches_files: false,
             logs: None,
@@ -318,19 +297,6 @@ impl Adapter {
             image: OnceLock::new(),
         };
         Self::plain(inner).with_protocol(self.protocol)
-    }
-
-    /// The adapter, to be sent to another host.
-    #[must_use]
-    pub fn portable(&self) -> Portable {
-        let upgrade = self.upgrade.as_ref().and_then(|it| it.source.variants.last().cloned());
-        Portable {
-            upgrade,
-            extra: self.extra.clone(),
-            disk: self.disk,
-            watches_files: self.watches_files,
-            ..self.inner.source.clone()
-        }
     }
 
     /// Adds arguments to the command line of every node.

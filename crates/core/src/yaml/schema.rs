@@ -138,7 +138,11 @@ fn expected_type<'s>(node: &Node, schema: &'s Value) -> Option<&'s str> {
     let own = match node.value {
         document::Value::List(_) => Some("array"),
         document::Value::Map(_) => Some("string"),
-        document::Value::Scalar { .. } => node.as_text().map(|_| "string"),
+        document::Value::Scalar { .. } => match node.to_json() {
+            Value::Bool(_) => Some("boolean"),
+            Value::Number(_) => Some("number"),
+            _ => node.as_text().map(|_| "string"),
+        },
     };
     all.iter().find(|it| it.as_str() == own).or(all.first())?.as_str()
 }
