@@ -372,9 +372,9 @@ impl Hunt {
         Ok(())
     }
 
-    /// If a run has shown that the system cannot take its size or a change of its clock, later runs
-    /// are without that. If it has shown snapshots, they know these. It does not count then, unless
-    /// it has a violation. Returns the note for the user.
+    /// If a run has shown that the system cannot take its size, a setting or a change of its clock,
+    /// later runs are without that. If it has shown snapshots, they know these. It does not count
+    /// then, unless it has a violation. Returns the note for the user.
     fn leave_out(&self, space: &mut Space, plan: &Plan, ended: &Ended) -> Option<String> {
         ended.result.iter().for_each(|_| space.has_started(plan));
         let has_doubts = |it: &Summary| it.gaps.iter().any(|gap| gap.missing == Missing::Messages);
@@ -389,13 +389,12 @@ impl Hunt {
         }
         match &ended.result {
             Err(error) => {
-                let (nodes, why) = (&plan.scenario["cluster"]["nodes"], whole_line(&error.message));
                 let is_at_start = !StoredRun::at(&ended.run())
                     .facts()
                     .any(|it| matches!(it.fact, Fact::Clock { .. }));
-                (is_at_start && ended.host.is_none() && space.leave_out_size(plan)).then(|| {
-                    format!("no cluster of {nodes} nodes starts (see `node.sizes`): {why}")
-                })
+                let is_here = ended.host.is_none();
+                let what = (is_at_start && is_here).then(|| space.has_not_started(plan))??;
+                Some(format!("{what}: {}", first_and_last_line(&error.message)))
             }
             Ok(summary) if self.running.is_some() || violated(summary).next().is_some() => None,
             Ok(summary) if !summary.suspects().is_empty() => None,
@@ -461,6 +460,13 @@ impl Hunt {
         space.is_quick &= !self.keeps_timeouts;
         Ok(space)
     }
+}
+
+/// The error of a node's start ends with its log.
+fn first_and_last_line(text: &str) -> String {
+    let mut lines = text.lines().filter(|line| !line.trim_start().starts_with("--- raftq"));
+    let ends = [lines.next(), lines.next_back()].into_iter().flatten();
+    whole_line(&ends.map(str::trim).collect::<Vec<_>>().join(" "))
 }
 
 /// Plans the repetitions that the run needs which was recorded last.

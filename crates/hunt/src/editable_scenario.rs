@@ -38,6 +38,7 @@ pub(super) struct Cluster {
     pub(super) adapter: String,
     pub(super) nodes: Option<Count>,
     pub(super) sync_after_start: Option<bool>,
+    pub(super) settings: Option<raftq_harness::adapter::ChosenSettings>,
     protocol: Option<Value>,
     default_protocol: Option<String>,
     #[serde(flatten)]

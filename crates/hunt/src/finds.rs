@@ -46,6 +46,9 @@ pub(super) struct ViolatingRun {
     /// The moves of the episode that is to blame.
     #[serde(default)]
     pub(super) moves: Vec<String>,
+    /// The settings that its run has chosen.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) settings: BTreeSet<String>,
     /// The invariant, if one is violated.
     #[serde(default)]
     pub(super) cause: String,
@@ -135,6 +138,7 @@ impl ViolatingRun {
             is_unproven,
             seconds: 0.0,
             moves,
+            settings: super::settings::labels(&plan.scenario),
             files: last_file_operations(facts.into_iter()),
             cause: alarm.map(|alarm| alarm.invariant.word().to_owned()).unwrap_or_default(),
             anomaly: evidence.map(|it| it.anomaly.clone()).unwrap_or_default(),

@@ -18,6 +18,7 @@
 //! space.rs            what is possible in its runs;  loads.rs  their clients
 //! planner/            chooses the setup and the episodes of each run
 //! setup.rs            the cluster, disks and clients of a run;  plan.rs  a run that has not begun
+//! settings.rs         draws the values that an adapter lists
 //! picker.rs           gives each goal its share, by weight and measured cost
 //! coverage/           what they have reached;  time_use.rs  where their time has gone
 //! moves/              what each move does
@@ -70,6 +71,7 @@ mod required_disk;
 pub mod retest;
 mod runs;
 mod script;
+mod settings;
 mod setup;
 pub mod shrink;
 mod situations;

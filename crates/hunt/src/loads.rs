@@ -5,6 +5,7 @@
 use super::fault::Fault;
 use super::script::ClusterProfile;
 use super::yaml::millis;
+use fastrand::Rng;
 use raftq_experiment::loads::missing;
 use raftq_harness::adapter::Adapter;
 use raftq_harness::history::Function;
@@ -28,6 +29,10 @@ const RESPONSES: u64 = 20;
 
 /// The sizes of values in runs with pairs, in turn. Snapshots grow with them.
 const VALUE_SIZES: [Option<&str>; 5] = [None, None, Some("1KiB"), None, Some("16KiB")];
+
+/// The most clients of a drawn load, and by how much they raise its rate.
+const CLIENTS_MAX: u64 = 64;
+const SPEEDUP_MAX: u64 = 3;
 
 /// A patient client waits for so many elections.
 const PATIENCE: u64 = 6;
@@ -202,6 +207,23 @@ fn load(
     })
 }
 
+/// Gives a run few clients, or many. Only a set gets many: the time to check a register grows
+/// steeply with the calls that overlap.
+pub(super) fn draw_clients(loads: &mut Value, rng: &mut Rng) {
+    let clients: u64 = 1 << rng.u32(..=CLIENTS_MAX.ilog2());
+    for load in loads.as_array_mut().into_iter().flatten() {
+        let Some((usual, rate)) = load["clients"].as_u64().zip(load["rate"].as_u64()) else {
+            continue;
+        };
+        if load["workload"] == Set.description().name {
+            let faster = (clients / usual).clamp(1, SPEEDUP_MAX);
+            (load["clients"], load["rate"]) = (clients.into(), (rate * faster).into());
+        } else if load["workload"] == Register.description().name {
+            load["clients"] = usual.min(clients).into();
+        }
+    }
+}
+
 fn busy_set() -> Value {
     json!({
         "workload": Set.description().name, "clients": 16, "rate": 400, "keys": 4, "per_key": 1500,
@@ -237,6 +259,18 @@ mod tests {
         assert_eq!(rates(Traffic::Usual, 1000), [80, 50, 10]);
         assert_eq!(rates(Traffic::Usual, 60_000), [32, 20, 4]);
         assert_eq!(rates(Traffic::Busy, 1000), [80, 400, 10]);
+    }
+
+    #[test]
+    fn a_set_gets_one_to_64_clients_and_a_register_no_more_than_usual() {
+        let loads = Loads::of(&Adapter::load("etcd").expect("built in")).expect("loads");
+        let draw = |seed| {
+            let mut all = loads.of_run((0, Traffic::Usual, false), 100, None);
+            draw_clients(&mut all, &mut Rng::with_seed(seed));
+            [1, 0].map(|load| all[load]["clients"].as_u64().expect("a number"))
+        };
+        let drawn: std::collections::BTreeSet<_> = (0..100).map(draw).collect();
+        assert_eq!(drawn, [[1, 1], [2, 2], [4, 4], [8, 8], [16, 8], [32, 8], [64, 8]].into());
     }
 
     #[test]

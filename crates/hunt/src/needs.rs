@@ -137,7 +137,8 @@ pub(crate) fn weaker_load(find: &Find, called: &[String]) -> Option<String> {
 pub(crate) fn checksum(scenario: &Scenario) -> String {
     let mut tree = scenario.tree();
     let shape = ["nodes", "disk", "topology", "sync_after_start"];
-    tree["cluster"] = shape.iter().map(|key| tree["cluster"][key].clone()).collect();
+    let shape = shape.iter().chain((!scenario.settings.is_empty()).then_some(&"settings"));
+    tree["cluster"] = shape.map(|key| tree["cluster"][key].clone()).collect();
     if let Some(keys) = tree.as_object_mut() {
         keys.retain(|key, value| !value.is_null() && !["about", "seed"].contains(&key.as_str()));
     }

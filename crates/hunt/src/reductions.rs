@@ -13,6 +13,7 @@ pub(super) fn all(scenario: &EditableScenario, check: &str) -> Vec<(String, Edit
     let Some(table) = table_of(scenario) else { return Vec::new() };
     let mut all = Reductions { scenario, table, check, found: Vec::new() };
     all.fewer_episodes();
+    all.default_settings();
     all.without(&scenario.rules, |it| it.name.as_ref(), |it, rest| it.rules = rest);
     all.fewer_steps();
     all.without(&scenario.load, |it| it.workload.as_ref(), |it, rest| it.load = rest);
@@ -114,6 +115,15 @@ impl Reductions<'_> {
                 self.add(format!("without {}", names.join(", ")), |it| set(it, rest));
             }
         }
+    }
+
+    fn default_settings(&mut self) {
+        let all = Vec::from_iter(self.scenario.cluster.settings.clone().unwrap_or_default());
+        self.without(
+            &all,
+            |(name, _)| Some(name),
+            |it, rest| it.cluster.settings = (!rest.is_empty()).then(|| rest.into_iter().collect()),
+        );
     }
 
     fn fewer_episodes(&mut self) {
@@ -277,6 +287,23 @@ rules:
 settle: 500ms
 ";
         assert_eq!(scenario.file(None), expected);
+    }
+
+    #[test]
+    fn only_the_settings_that_matter_are_left() {
+        let settings = json!({ "backend-batch-limit": 1, "pre-vote": true, "snapshot-count": 10 });
+        let scenario = json!({
+            "cluster": { "adapter": "etcd", "settings": settings },
+            "load": [{ "workload": "set" }],
+        });
+        let mut scenario = EditableScenario::read(&scenario).expect("a scenario");
+        let violates = |it: &EditableScenario| it.json()["cluster"]["settings"]["pre-vote"] == true;
+        while let Some((_, next)) =
+            all(&scenario, "durable").into_iter().find(|(_, it)| violates(it))
+        {
+            scenario = next;
+        }
+        assert_eq!(scenario.json()["cluster"]["settings"], json!({ "pre-vote": true }));
     }
 
     /// The steps that are tried for rules in a cluster of five.

@@ -4,6 +4,7 @@ use super::fault::{self, Fault, Needs};
 use super::loads::{Loads, Place};
 use super::moves::REMOVE_RUNNING;
 use super::plan::Plan;
+use super::settings::SettingValues;
 use super::setup::{CLUSTERS, Clients, Setup};
 use super::survivable::drop_checks_of_calm;
 use raftq_common::Error;
@@ -41,6 +42,10 @@ pub(super) struct Space {
     pub(super) spent: BTreeSet<String>,
     /// Faults that only show a known bug again.
     pub(super) spent_faults: BTreeSet<Fault>,
+    /// `None` if the settings are the user's.
+    pub(super) settings: Option<SettingValues>,
+    /// Where the nodes run.
+    pub(super) place: Place,
     /// The sizes of the clusters that have started.
     started: BTreeSet<u64>,
 }
@@ -88,7 +93,8 @@ impl Space {
         let is_shipped = shipped().any(|own| name.split(':').next() == Some(own));
         let unread = (adapter.protocol().is_none() && !is_shipped).then_some(adapter);
         let is_quick = has_quick && !name.rsplit('/').next().is_some_and(|it| it.contains(':'));
-        Ok(Self { loads: Some(loads), unread, is_quick, ..space })
+        let settings = Some(SettingValues::default());
+        Ok(Self { loads: Some(loads), unread, is_quick, settings, ..space })
     }
 
     /// How long a run may go on after the end of its hunt: for a cluster that does not recover, it
@@ -117,10 +123,25 @@ impl Space {
     /// Notes that the cluster of a run has started.
     pub(super) fn has_started(&mut self, plan: &Plan) {
         self.started.extend(plan.nodes());
+        self.settings.iter_mut().for_each(|values| values.has_started(&plan.scenario));
+    }
+
+    /// The cluster of a run has not started. Returns what later runs avoid for that, if anything.
+    pub(super) fn has_not_started(&mut self, plan: &Plan) -> Option<String> {
+        let values = self.settings.as_mut().map(|values| values.has_failed(&plan.scenario));
+        if let Some(values) = values.filter(|values| !values.is_empty()) {
+            return Some(format!(
+                "a cluster with the settings {} did not start",
+                values.join(", ")
+            ));
+        }
+        let nodes = &plan.scenario["cluster"]["nodes"];
+        self.leave_out_size(plan)
+            .then(|| format!("no cluster of {nodes} nodes starts (see `node.sizes`)"))
     }
 
     /// No later run has the size of this one, unless that is the first size or has started before.
-    pub(super) fn leave_out_size(&mut self, plan: &Plan) -> bool {
+    fn leave_out_size(&mut self, plan: &Plan) -> bool {
         if plan.nodes().is_some_and(|it| self.started.contains(&it)) {
             return false;
         }
@@ -147,7 +168,7 @@ impl Space {
         let place = if wanted.target.is_remote { Place::Remote } else { Place::Running };
         self.loads.iter_mut().for_each(|loads| loads.place = place);
         self.has_protocol = running.found.protocol().is_some_and(|it| !it.quirks.has_program);
-        (self.unread, self.is_quick) = (None, false);
+        (self.unread, self.settings, self.is_quick, self.place) = (None, None, false, place);
         let allows_faults = wanted.allows.permission().is_some();
         self.spares_majority = allows_faults && !wanted.allows.is_disposable();
         let loss = || running.first_loss().map(|(node, loss)| format!("at {node}, {loss}"));
@@ -216,6 +237,8 @@ impl Space {
             own_disk: adapter.clone().with_disk(None, &[]).disk().map(|it| it.kind),
             spent: impossible.map(String::from).collect(),
             spent_faults: BTreeSet::new(),
+            settings: None,
+            place: Place::Own,
             started: BTreeSet::new(),
             has_protocol: adapter.protocol().is_some_and(|it| !it.quirks.has_program),
             unread: None,

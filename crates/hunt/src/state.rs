@@ -63,6 +63,9 @@ const FIRST_EPISODES: usize = 3;
 const RUN_ELECTIONS: u64 = 40;
 const RUN_MAX: Duration = Duration::from_secs(60);
 
+/// A start costs as much as several episodes, so runs grow to this share of the hunt's time so far.
+const RUN_SHARE: f64 = 0.3;
+
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct State {
@@ -198,7 +201,8 @@ impl State {
     pub(super) fn measured(&mut self, left: Duration) -> (Measured, History<'_>) {
         let election_ms = self.election_ms();
         let episodes = election_ms.filter(|_| self.episodes > 0).map_or(FIRST_EPISODES, |ms| {
-            let lasts = left.min(Duration::from_millis(ms * RUN_ELECTIONS).min(RUN_MAX));
+            let share = Duration::try_from_secs_f64(self.seconds * RUN_SHARE).unwrap_or_default();
+            let lasts = Duration::from_millis(ms * RUN_ELECTIONS).max(share).min(RUN_MAX).min(left);
             let each = Duration::try_from_secs_f64(self.disturbed / self.episodes as f64);
             let each = each.unwrap_or_default().as_millis().max(1);
             usize::try_from(lasts.as_millis() / each).unwrap_or(usize::MAX).max(1)
@@ -237,7 +241,10 @@ impl State {
                 self.efforts.learn(goal, names.len(), *seconds);
             }
         }
-        self.kinds.extend(shown.kinds.iter().map(|kind| kind.word().to_owned()));
+        // Other runs may never have the messages that a drawn setting has turned on.
+        if self.kinds.is_empty() || super::settings::labels(&plan.scenario).is_empty() {
+            self.kinds.extend(shown.kinds.iter().map(|kind| kind.word().to_owned()));
+        }
         self.episodes += shown.episodes.len() as u64;
         self.leaders += shown.leaders.saturating_sub(1);
         self.disturbed += if shown.episodes.is_empty() { 0.0 } else { seconds };

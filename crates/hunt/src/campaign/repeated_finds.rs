@@ -16,6 +16,9 @@ const FREQUENT: u64 = 5;
 /// A bug that has followed so many different moves or pairs depends on none of them.
 const WIDESPREAD: usize = 4;
 
+/// A value that so many runs with a bug share is taken for its cause.
+const SHARED_BY: usize = 3;
+
 /// Leaves out what would only show the bugs again that were found, since each ends its run.
 pub(super) fn avoid_repeats(space: &mut Space, state: &mut State, status: &mut Status) {
     let mut notes = Vec::new();
@@ -30,7 +33,11 @@ pub(super) fn avoid_repeats(space: &mut Space, state: &mut State, status: &mut S
     space.spent_faults.clear();
     for (bug, all) in finds::by_bug(&state.found) {
         let (faults, names) = to_avoid(&bug, &all);
-        let mut left_out = space.leave_out_faults(faults);
+        let mut left_out = Vec::from_iter(common_settings(&all));
+        match space.settings.as_mut().filter(|_| !left_out.is_empty()) {
+            Some(values) => left_out.retain(|value| values.leave_out(value)),
+            None => left_out = space.leave_out_faults(faults),
+        }
         left_out.extend(names.into_iter().filter(|name| space.spent.insert(name.clone())));
         if !left_out.is_empty() {
             let all = state.left_out.entry(bug.clone()).or_default();
@@ -46,6 +53,12 @@ pub(super) fn avoid_repeats(space: &mut Space, state: &mut State, status: &mut S
     }
 }
 
+/// The drawn values that all these runs had, if they are too many for that to be an accident.
+fn common_settings(all: &[&ViolatingRun]) -> BTreeSet<String> {
+    let each = all.iter().filter(|_| all.len() >= SHARED_BY).map(|found| found.settings.clone());
+    each.reduce(|common, other| &common & &other).unwrap_or_default()
+}
+
 /// The faults, and the moves and pairs, that lead to the bug of these runs.
 fn to_avoid(bug: &str, all: &[&ViolatingRun]) -> (&'static [Fault], BTreeSet<String>) {
     let runs = all.last().map_or(0, |found| found.run());
@@ -58,14 +71,13 @@ fn to_avoid(bug: &str, all: &[&ViolatingRun]) -> (&'static [Fault], BTreeSet<Str
         _ if all.iter().all(|found| found.is_strict == Some(true)) => &[Fault::StrictDisk],
         _ => blame::faults_of(family),
     };
-    // A move has many variations, and a pair has few. Of several pairs, the last came just before.
+    // A move has many variations, and a pair has few. Any pair of an episode may be the cause.
     let moves: BTreeSet<_> =
         moves::all().into_iter().chain(never_drawn()).map(|one| one.name).collect();
     let names = all.iter().flat_map(|found| &found.moves);
     let is_repeated = |name: &&String| names.clone().filter(|other| other == name).count() > 1;
     let repeated = names.clone().filter(is_repeated).filter(|_| is_frequent);
-    let pairs = all.iter().filter_map(|found| found.moves.last());
-    let pairs = pairs.filter(|name| !moves.contains(*name) && name.contains(" at "));
+    let pairs = names.clone().filter(|name| !moves.contains(*name) && name.contains(" at "));
     (faults, repeated.chain(pairs).cloned().collect())
 }
 
@@ -97,6 +109,16 @@ mod tests {
         let (pair, one) = ("kill at a restart", "crash at snapshot");
         assert_eq!(avoided(&[pair, one]), (&[][..], vec![pair.into()]));
         assert_eq!(avoided(&[one, one]), (&[][..], vec![one.into()]));
+    }
+
+    #[test]
+    fn a_setting_is_avoided_if_three_finds_share_it() {
+        let all = [["a: 1", "b: 1"], ["a: 1", "b: 1"], ["a: 1", "b: 2"]].map(|it| ViolatingRun {
+            settings: it.map(String::from).into(),
+            ..ViolatingRun::default()
+        });
+        assert!(common_settings(&Vec::from_iter(&all[..2])).is_empty());
+        assert_eq!(common_settings(&Vec::from_iter(&all)), ["a: 1".into()].into());
     }
 
     #[test]

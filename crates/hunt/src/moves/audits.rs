@@ -36,7 +36,7 @@ pub(in super::super) fn listen(script: &mut Script<'_>, nodes: Nodes, leader_hol
 }
 
 /// Lets a node show what it has, what it has stored, or what it does as a leader.
-pub(super) fn audit(script: &mut Script<'_>, node: Nodes) {
+pub(in super::super) fn audit(script: &mut Script<'_>, node: Nodes) {
     let leader_hold = hold_leader_messages(script, node);
     match script.rng.u8(0..3) {
         0 if script.allows(Fault::Kill) => script.restart(node),

@@ -40,7 +40,7 @@ impl Aim {
     }
 
     /// Whether two procedures work on the files of the node. Only a start reads the result.
-    fn has_overlap(&self, situation: Situation) -> bool {
+    pub(super) fn has_overlap(&self, situation: Situation) -> bool {
         match self {
             Self::Faults(all) => situation.rewrites() && all.iter().any(|it| it.is_procedure()),
             Self::AtPoint(fault, _) => fault.is_procedure(),
@@ -57,47 +57,8 @@ pub(crate) fn write(
     aim: Aim,
 ) -> Vec<Attempt> {
     let mut scene = situation.prepare(script);
-    script.stretch = 1;
-    let attempt =
-        |fault: Disturbance, point: Option<&FilePoint>, shown_by: (Evidence, Evidence)| Attempt {
-            situation: situation.name().into(),
-            point: point.map(|it| row_of(it, situation.name())),
-            fault: fault.name().into(),
-            episode,
-            situation_shown_by: shown_by.0,
-            fault_shown_by: shown_by.1,
-        };
     let needs_restart = aim.has_overlap(situation) || script.chance(0.2);
-    let attempts = match aim {
-        Aim::Faults(faults) => {
-            if faults != [Disturbance::Trace] {
-                scene.maybe_slow_down(script);
-            }
-            let meet = |(i, fault): (usize, Disturbance)| {
-                if i > 0 {
-                    script.end(scene.holding_back.drain(..));
-                    scene.renew(script);
-                }
-                let acted = fault.meet(script, &mut scene);
-                attempt(fault, None, (scene.evidence.clone().unwrap_or(acted.clone()), acted))
-            };
-            faults.into_iter().enumerate().map(meet).collect()
-        }
-        Aim::AtPoint(fault, point) => {
-            vec![attempt(fault, Some(&point), at_point(script, &mut scene, &point, fault))]
-        }
-        Aim::Errors(points) => {
-            let shown_by = fail_each(script, &mut scene, &points).into_iter();
-            let fault = Disturbance::FailedWrite;
-            let attempt = |(it, by): (_, Evidence)| attempt(fault, Some(it), (by.clone(), by));
-            points.iter().zip(shown_by).map(attempt).collect()
-        }
-        Aim::Sweep { fault, expected, except } => {
-            let step = sweep(script, &mut scene, fault, expected.len() + UNPLANNED_MAX, except);
-            let ended = |it: &FilePoint| Evidence::EndedAt(step.clone(), it.clone());
-            expected.iter().map(|it| attempt(fault, Some(it), (ended(it), ended(it)))).collect()
-        }
-    };
+    let attempts = apply(script, episode, &mut scene, aim);
     let (node, is_down) = (scene.node, !scene.holding_back.is_empty());
     scene.finish(script);
     if !is_down && script.allows(Fault::Kill) && needs_restart {
@@ -110,8 +71,58 @@ pub(crate) fn write(
     attempts
 }
 
+/// Adds the steps of the faults in a scene that is prepared.
+pub(super) fn apply(
+    script: &mut Script<'_>,
+    episode: usize,
+    scene: &mut Scene,
+    aim: Aim,
+) -> Vec<Attempt> {
+    let situation = scene.situation;
+    script.stretch = 1;
+    let attempt =
+        |fault: Disturbance, point: Option<&FilePoint>, shown_by: (Evidence, Evidence)| Attempt {
+            situation: situation.name().into(),
+            point: point.map(|it| row_of(it, situation.name())),
+            fault: fault.name().into(),
+            episode,
+            situation_shown_by: shown_by.0,
+            fault_shown_by: shown_by.1,
+        };
+    match aim {
+        Aim::Faults(faults) => {
+            if faults != [Disturbance::Trace] {
+                scene.maybe_slow_down(script);
+            }
+            let meet = |(i, fault): (usize, Disturbance)| {
+                if i > 0 {
+                    script.end(scene.holding_back.drain(..));
+                    scene.renew(script);
+                }
+                let acted = fault.meet(script, scene);
+                attempt(fault, None, (scene.evidence.clone().unwrap_or(acted.clone()), acted))
+            };
+            faults.into_iter().enumerate().map(meet).collect()
+        }
+        Aim::AtPoint(fault, point) => {
+            vec![attempt(fault, Some(&point), at_point(script, scene, &point, fault))]
+        }
+        Aim::Errors(points) => {
+            let shown_by = fail_each(script, scene, &points).into_iter();
+            let fault = Disturbance::FailedWrite;
+            let attempt = |(it, by): (_, Evidence)| attempt(fault, Some(it), (by.clone(), by));
+            points.iter().zip(shown_by).map(attempt).collect()
+        }
+        Aim::Sweep { fault, expected, except } => {
+            let step = sweep(script, scene, fault, expected.len() + UNPLANNED_MAX, except);
+            let ended = |it: &FilePoint| Evidence::EndedAt(step.clone(), it.clone());
+            expected.iter().map(|it| attempt(fault, Some(it), (ended(it), ended(it)))).collect()
+        }
+    }
+}
+
 /// Shows what a node has stored, and whether it catches up before a write can repair it.
-fn restart_and_compare(script: &mut Script<'_>, node: Nodes) {
+pub(super) fn restart_and_compare(script: &mut Script<'_>, node: Nodes) {
     script.wait_until_done();
     script.wait_for_restart();
     script.let_clients_observe();

@@ -5,12 +5,14 @@
 //! situation.rs     how each situation is brought about
 //! disturbance.rs   what each fault does to a node in it
 //! episode.rs       the steps of some pairs;  attempt.rs  one of them in a run
+//! chain.rs         several on one node, without healing
 //! evidence.rs      whether a run has reached a pair;  client_state.rs  its watches and leases
 //! file_points.rs   the operations that runs have seen
 //! names.rs         what `--moves` calls them
 //! ```
 
 pub(super) mod attempt;
+pub(super) mod chain;
 pub(super) mod client_state;
 pub(super) mod disturbance;
 pub(super) mod episode;

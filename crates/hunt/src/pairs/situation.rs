@@ -135,6 +135,22 @@ impl Situation {
         matches!(self, Follower | Restart | Compaction | Defragmentation | SnapshotReceiver)
     }
 
+    /// Whether a node can be brought into it whatever its role is.
+    pub(crate) const fn fits_any_node(self) -> bool {
+        use Situation::{CatchUp, Compaction, Defragmentation, Election, Restart};
+        use Situation::{SnapshotReceiver, Transfer};
+        matches!(
+            self,
+            Restart
+                | Compaction
+                | Defragmentation
+                | Election
+                | Transfer
+                | CatchUp
+                | SnapshotReceiver
+        )
+    }
+
     /// Whether it is a procedure that replaces the files of its node.
     pub(crate) const fn rewrites(self) -> bool {
         matches!(self, Self::Compaction | Self::Defragmentation | Self::SnapshotReceiver)
@@ -147,6 +163,11 @@ impl Situation {
 
     /// Adds the steps that come before it.
     pub(super) fn prepare(self, script: &mut Script<'_>) -> Scene {
+        self.prepare_at(script, None)
+    }
+
+    /// The same, for a node that has a name already if the situation [`Self::fits_any_node`].
+    pub(super) fn prepare_at(self, script: &mut Script<'_>, given: Option<Nodes>) -> Scene {
         let (messages, holding_back, cause, slowed_by, evidence) = Default::default();
         let (situation, node) = (self, Nodes::ONE);
         let mut scene =
@@ -164,7 +185,7 @@ impl Situation {
             _ => Nodes::FOLLOWER,
         };
         script.require(script.profile.nodes > 2 || role == Nodes::ONE || self == Self::Leader);
-        let node = script.name(role);
+        let node = given.unwrap_or_else(|| script.name(role));
         // A later name of the same step could not be that of this node.
         if scene.messages.is_none() {
             script.pause(0.0, 0.0);

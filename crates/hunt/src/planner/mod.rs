@@ -24,6 +24,7 @@ pub use selection::MoveSelection;
 use crate::attempts::Reachability;
 use crate::coverage::Coverage;
 use crate::fault::Fault;
+use crate::loads;
 use crate::moves::{Move, openings};
 use crate::pairs::attempt::Attempt;
 use crate::picker::{Candidate, Efforts};
@@ -38,6 +39,7 @@ use pair_goals::PairGoals;
 use raftq_common::Error;
 use raftq_core::rules::table::steps::STEPS_MAX;
 use raftq_core::wire::Kind;
+use raftq_harness::adapter::Adapter;
 use std::collections::BTreeSet;
 
 /// The openings are the quickest way to a first find, so no pair is made before them. With a slow
@@ -47,11 +49,11 @@ const OPENINGS_ALONE: f64 = 90.0;
 /// One run with moves in so many begins with a power failure, and has not synced its first start.
 const FIRST_START_EVERY: usize = 50;
 
-/// The most steps of a run with moves. Each of them puts a table with the rules of all in force.
+/// The most steps of a run. Each of them puts a table with the rules of all in force.
 const STEPS: usize = STEPS_MAX / 4;
 
-/// The most episodes of a run with pairs. What it shows helps only the runs that begin after it.
-const PAIR_EPISODES_MAX: usize = 4;
+/// The most episodes of a run with traces. What they show helps only the runs that begin after it.
+const TRACE_EPISODES_MAX: usize = 4;
 
 /// What is known of the system when a run is planned.
 #[derive(Default)]
@@ -158,7 +160,11 @@ impl Planner<'_> {
                 RunKind::Moves => self.run_with_moves(number, rng),
                 RunKind::Pairs => self.run_with_pairs(rng),
             };
-            let Some(plan) = planned else { continue };
+            let Some(mut plan) = planned else { continue };
+            // A run that fails to start has to differ from one that has started.
+            if !is_opening && self.measured.election_ms.is_some() {
+                self.vary(&mut plan, rng)?;
+            }
             yaml::load(&plan.scenario)?;
             if !is_opening {
                 let efforts = &mut *self.history.efforts;
@@ -169,6 +175,23 @@ impl Planner<'_> {
             return Ok(Some(plan));
         }
         Ok(None)
+    }
+
+    /// Half of the runs keep the usual settings, and half of those with moves the usual clients.
+    fn vary(&mut self, plan: &mut Plan, rng: &mut Rng) -> Result<(), Error> {
+        let Some(values) = &self.space.settings else { return Ok(()) };
+        if plan.pairs.is_empty() && rng.bool() {
+            loads::draw_clients(&mut plan.scenario["load"], rng);
+        }
+        if rng.bool() {
+            return Ok(());
+        }
+        // Each variant may have its own.
+        let drawn = values.draw(&Adapter::load(plan.variant())?, self.history.efforts, rng);
+        if !drawn.is_empty() {
+            plan.scenario["cluster"]["settings"] = serde_json::json!(drawn);
+        }
+        Ok(())
     }
 
     /// The first setup in which any move is possible gets the run.
@@ -212,8 +235,10 @@ impl Planner<'_> {
         let spent = &self.space.spent;
         let mut goals =
             PairGoals::new(&draft.profile, self.selection, spent, coverage, pending.clone());
-        let count = self.measured.episodes.min(PAIR_EPISODES_MAX);
-        let episodes = fill(&mut goals, efforts, (count, STEPS / 2), self.selection, rng);
+        goals.has_chains = self.selection.only.is_empty() && self.space.place == loads::Place::Own;
+        let most = if goals.needs_trace() { TRACE_EPISODES_MAX } else { usize::MAX };
+        let count = self.measured.episodes.min(most);
+        let episodes = fill(&mut goals, efforts, (count, STEPS), self.selection, rng);
         coverage.runs += u64::from(!episodes.is_empty());
         (!episodes.is_empty()).then(|| self.finish(draft, episodes, rng))
     }

@@ -6,6 +6,7 @@ use super::{Goals, MoveSelection, Place};
 use crate::coverage::Coverage;
 use crate::fault;
 use crate::pairs::attempt::Attempt;
+use crate::pairs::chain::{self, Link};
 use crate::pairs::disturbance::Disturbance;
 use crate::pairs::episode::{self, Aim};
 use crate::pairs::file_points::row_of;
@@ -40,6 +41,9 @@ const POINT_WEIGHT: f64 = 6.5;
 /// The most weight of a situation that has had all its faults, so that the others catch up.
 const REPEAT_WEIGHT: f64 = 0.03;
 
+/// The share of the pairs that further ones follow.
+const CHAIN_SHARE: f64 = 0.5;
+
 /// The weight of a situation that may only be traced.
 const TRACE_WEIGHT: f64 = 0.001;
 
@@ -69,6 +73,8 @@ pub(crate) struct PairGoals<'s> {
     /// What is possible and selected.
     pairs: Vec<(Situation, Disturbance)>,
     points: Vec<AtPoint>,
+    /// Whether further pairs may follow one in its episode.
+    pub(super) has_chains: bool,
 }
 
 #[derive(Clone)]
@@ -123,23 +129,41 @@ impl<'s> PairGoals<'s> {
                 }
             }
         }
-        Self { profile, coverage, pending, pairs, points }
+        Self { profile, coverage, pending, pairs, points, has_chains: false }
     }
 
-    fn episode(
-        &mut self,
-        (situation, aim): (Situation, Aim),
-        place: &Place<'_>,
-        rng: &mut Rng,
-    ) -> Option<Episode> {
+    fn episode(&mut self, links: Vec<Link>, place: &Place<'_>, rng: &mut Rng) -> Option<Episode> {
         let mut script = Script::new(self.profile, place.first_step(), rng.u64(..));
         // A situation that does not come gets more time.
-        let (reached, missed) = self.coverage.totals(situation.name());
+        let (reached, missed) = self.coverage.totals(links.first()?.0.name());
         script.stretch = if missed > reached { 2 } else { 1 };
-        let pairs = episode::write(&mut script, place.earlier.len(), situation, aim);
-        self.pending.extend(pairs.clone());
+        let pairs = chain::write(&mut script, place.earlier.len(), links);
         let episode = Episode::of(script, pairs.iter().map(Attempt::name).collect())?;
+        self.pending.extend(pairs.clone());
         Some(Episode { pairs, ..episode })
+    }
+
+    /// The pairs that follow this one on its node, with the keys of their goals.
+    fn further_links(&self, first: &Link, efforts: &Efforts, rng: &mut Rng) -> Vec<(Link, String)> {
+        let mut links: Vec<(Link, String)> = Vec::new();
+        let is_chain = self.has_chains && chain::can_begin(first) && rng.f64() < CHAIN_SHARE;
+        for _ in 0..if is_chain { rng.u8(1..=2) } else { 0 } {
+            let is_open = |one: &Candidate<PairGoal>| {
+                let is_new = |at| at != first.0 && links.iter().all(|(link, _)| link.0 != at);
+                matches!(one.goal, PairGoal::Faults(at) if at.fits_any_node() && is_new(at))
+            };
+            let open = self.candidates().into_iter().filter(is_open).collect();
+            if let Some(Candidate { goal: PairGoal::Faults(at), key, .. }) =
+                efforts.pick(open, false, rng)
+            {
+                links.push(((at, self.next_faults(at, rng)), key));
+            }
+        }
+        links
+    }
+
+    pub(super) fn needs_trace(&self) -> bool {
+        self.next_trace().is_some()
     }
 
     /// How often a pair has had its turn.
@@ -261,7 +285,7 @@ impl Goals for PairGoals<'_> {
     type Goal = PairGoal;
 
     fn first(&mut self, place: &Place<'_>, rng: &mut Rng) -> Option<Episode> {
-        self.episode(self.next_trace().filter(|_| place.has_room)?, place, rng)
+        self.episode(vec![self.next_trace().filter(|_| place.has_room)?], place, rng)
     }
 
     fn candidates(&self) -> Vec<Candidate<PairGoal>> {
@@ -283,7 +307,7 @@ impl Goals for PairGoals<'_> {
         &mut self,
         picked: Candidate<PairGoal>,
         place: &Place<'_>,
-        _: &Efforts,
+        efforts: &Efforts,
         rng: &mut Rng,
     ) -> Option<Episode> {
         let aimed = match picked.goal {
@@ -291,7 +315,9 @@ impl Goals for PairGoals<'_> {
             PairGoal::CrashesAtPoints(_) => self.next_crashes(rng)?,
             PairGoal::OthersAtPoints => self.next_other(rng)?,
         };
-        Some(Episode { goals: vec![picked.key], ..self.episode(aimed, place, rng)? })
+        let further = self.further_links(&aimed, efforts, rng);
+        let (links, goals) = [(aimed, picked.key)].into_iter().chain(further).unzip();
+        Some(Episode { goals, ..self.episode(links, place, rng)? })
     }
 }
 

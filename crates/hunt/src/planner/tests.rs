@@ -3,6 +3,7 @@
 use super::*;
 use crate::blame;
 use crate::editable_scenario::EditableScenario;
+use crate::survivable::{self, Harm, survives};
 use raftq_common::host_fault::FileSystem;
 use serde_json::{Value, json};
 
@@ -100,6 +101,33 @@ fn shrink_reads_the_faults_from_an_episode_that_the_hunt_has_planned() {
             scenario.cluster.sync_after_start = Some(true);
         }
     }
+}
+
+#[test]
+fn each_planned_run_is_a_valid_scenario_that_a_correct_raft_survives() {
+    let (mut chains, mut settings) = (0, 0);
+    for (seed, name) in (0..6).zip(["etcd", "hashicorp", "openraft"].iter().cycle()) {
+        let mut rng = Rng::with_seed(seed);
+        let mut space = Space::of_adapter(name, &[]).expect("a space");
+        // Which of these the host allows must not change the test.
+        space.faults.extend(Fault::all().filter(|it| it.needs() == crate::fault::Needs::Root));
+        space.faults.retain(|_| seed < 3 || rng.u8(..5) > 0);
+        let hunt = Hunt { has_find: true, rng, ..Hunt::new(space, &[]) };
+        for plan in hunt.take(10) {
+            let scenario = yaml::load(&plan.scenario).expect("it is valid");
+            let adapter = scenario.load_adapter().expect("its adapter");
+            scenario.check_adapter(&adapter).expect("it fits");
+            let table = scenario.rehearse(adapter.protocol()).expect("its steps compile").table;
+            assert!(!survivable::breaks_assumptions(&table), "{:?}", plan.moves);
+            assert!(scenario.checks.iter().all(|it| survives(it.word(), Harm::Majority)));
+            let is_chain = |two: &[Attempt]| {
+                two[0].episode == two[1].episode && two[0].situation != two[1].situation
+            };
+            chains += plan.pairs.windows(2).filter(|two| is_chain(two)).count();
+            settings += scenario.settings.len();
+        }
+    }
+    assert!(chains > 10 && settings > 10, "{chains} chains, {settings} settings");
 }
 
 #[test]

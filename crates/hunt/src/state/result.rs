@@ -106,6 +106,7 @@ impl State {
         add("doubt", &first.doubt);
         first.panics.iter().for_each(|it| add("log", it));
         add("after", &first.moves.join(", "));
+        add("settings", &Vec::from_iter(first.settings.clone()).join(", "));
         first.files.iter().for_each(|it| add("files", it));
         add("checks", &first.checks);
         if new.is_none() {

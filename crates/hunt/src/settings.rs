@@ -1,0 +1,110 @@
+//! Draws the settings of a run from those that its adapter lists.
+//!
+//! As in swarm testing, a run changes a random subset: one extreme value often hides what another
+//! would show.
+
+use crate::picker::{Candidate, Efforts};
+use fastrand::Rng;
+use raftq_harness::adapter::{Adapter, ChosenSettings};
+use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A value is left out if so many clusters have not started with it, and none has.
+const FAILED_STARTS_MAX: u8 = 2;
+
+/// What the runs have shown about each value, by its label.
+#[derive(Default)]
+pub(crate) struct SettingValues {
+    started: BTreeSet<String>,
+    failed_starts: BTreeMap<String, u8>,
+    left_out: BTreeSet<String>,
+}
+
+/// A value as a scenario has it.
+fn label(name: &str, value: &Value) -> String {
+    format!("{name}: {}", value.as_str().map_or_else(|| value.to_string(), str::to_owned))
+}
+
+/// The values that a scenario has chosen.
+pub(crate) fn labels(scenario: &Value) -> BTreeSet<String> {
+    let all = scenario["cluster"]["settings"].as_object().into_iter().flatten();
+    all.map(|(name, value)| label(name, value)).collect()
+}
+
+impl SettingValues {
+    /// Each setting is changed with a chance of one half, to the value that has had fewest turns.
+    pub(crate) fn draw(
+        &self,
+        adapter: &Adapter,
+        efforts: &mut Efforts,
+        rng: &mut Rng,
+    ) -> ChosenSettings {
+        let mut drawn = ChosenSettings::new();
+        for (name, values) in adapter.settings() {
+            let candidate = |goal| Candidate { goal, key: label(name, goal), weight: 1.0 };
+            let open = values.iter().map(candidate).filter(|it| !self.left_out.contains(&it.key));
+            if let Some(picked) = efforts.pick(open.collect(), false, rng).filter(|_| rng.bool()) {
+                efforts.charge(&picked.key, 1.0);
+                drawn.insert(name.into(), picked.goal.clone());
+            }
+        }
+        drawn
+    }
+
+    pub(crate) fn has_started(&mut self, scenario: &Value) {
+        self.started.extend(labels(scenario));
+    }
+
+    /// The cluster of this scenario has not started. Returns the values that may be the cause.
+    pub(crate) fn has_failed(&mut self, scenario: &Value) -> Vec<String> {
+        let suspects = Vec::from_iter(&labels(scenario) - &self.started);
+        for suspect in &suspects {
+            let count = self.failed_starts.entry(suspect.clone()).or_default();
+            *count = count.saturating_add(1);
+            if *count >= FAILED_STARTS_MAX || suspects.len() == 1 {
+                self.left_out.insert(suspect.clone());
+            }
+        }
+        suspects
+    }
+
+    /// No later run has this value. Returns whether that is new.
+    pub(crate) fn leave_out(&mut self, label: &str) -> bool {
+        self.left_out.insert(label.into())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    fn draws(values: &SettingValues, count: usize) -> Vec<Value> {
+        let adapter = Adapter::load("etcd").expect("built in");
+        let (mut efforts, mut rng) = (Efforts::default(), Rng::with_seed(1));
+        let draw = |_| values.draw(&adapter, &mut efforts, &mut rng);
+        (0..count).map(draw).map(|it| json!({ "cluster": { "settings": it } })).collect()
+    }
+
+    #[test]
+    fn each_value_is_drawn_soon_and_each_setting_is_also_left_alone() {
+        let all: Vec<_> = draws(&SettingValues::default(), 12).iter().map(labels).collect();
+        for (name, values) in Adapter::load("etcd").expect("built in").settings() {
+            let has = |run: &BTreeSet<String>, value| run.contains(&label(name, value));
+            assert!(values.iter().all(|value| all.iter().any(|run| has(run, value))), "{name}");
+            assert!(all.iter().any(|run| !values.iter().any(|value| has(run, value))), "{name}");
+        }
+    }
+
+    #[test]
+    fn only_a_value_that_has_never_started_is_blamed_for_a_start() {
+        let with = |settings: Value| json!({ "cluster": { "settings": settings } });
+        let mut values = SettingValues::default();
+        values.has_started(&with(json!({ "pre-vote": true })));
+        assert!(values.has_failed(&with(json!({ "pre-vote": true }))).is_empty());
+        let both = with(json!({ "pre-vote": true, "snapshot-count": 10 }));
+        assert_eq!(values.has_failed(&both), ["snapshot-count: 10"]);
+        let drawn: BTreeSet<_> = draws(&values, 20).iter().flat_map(labels).collect();
+        assert!(drawn.contains("pre-vote: true") && !drawn.contains("snapshot-count: 10"));
+    }
+}
