@@ -11,7 +11,7 @@ use super::budget::WriteBudget;
 use super::clients::Hurry;
 use super::{Running, Wanted};
 use raftq_common::Error;
-use raftq_common::clock::{Deadline, interrupted};
+use raftq_common::clock::{Deadline, interrupted, pause};
 use raftq_common::error::Context as _;
 use raftq_common::exit_codes::BAD_INPUT;
 use raftq_control::status;
@@ -38,6 +38,11 @@ const FIRST_MAX: Duration = Duration::from_secs(20);
 
 /// How long removing them may take in all, once raftq has to end.
 const ENDING_MAX: Duration = Duration::from_secs(10);
+
+/// A node may keep a request while it knows no leader, and pass it on after its client has given
+/// up. So raftq looks for its keys again after this time, at most so often.
+const LATE_WRITES: Duration = Duration::from_secs(1);
+const LATE_ROUNDS_MAX: usize = 5;
 
 /// How long `raftq clean` waits for all keys to be removed.
 const CLEANING_MAX: Duration = Duration::from_secs(300);
@@ -84,7 +89,7 @@ impl Left {
         let running = loop {
             match Running::find(&wanted, &adapter) {
                 Err(error) if !deadline.passed() && error.code != BAD_INPUT && exists() => {
-                    raftq_common::clock::pause(Duration::from_millis(200));
+                    pause(Duration::from_millis(200));
                 }
                 found => break found?,
             }
@@ -104,6 +109,21 @@ fn remove_all(
 ) -> Result<usize, Error> {
     let count = adapter.remove_keys(places, timeout, gives_up, &is_of_a_run)?;
     adapter.clean_up_store(places, timeout, gives_up).map(|()| count)
+}
+
+/// Removes keys, and again after each `wait` until none has come back. Returns how many there were.
+fn remove_until_none_returns(
+    mut remove: impl FnMut() -> Result<usize, Error>,
+    wait: impl Fn() -> bool,
+) -> Result<usize, Error> {
+    let mut count = remove()?;
+    for _ in (0..LATE_ROUNDS_MAX).take_while(|_| wait()) {
+        match remove()? {
+            0 => break,
+            late => count += late,
+        }
+    }
+    Ok(count)
 }
 
 /// Whether a key is below the prefix of some run. Any other key below [`PREFIX`] is the user's.
@@ -182,7 +202,12 @@ impl Keys {
         let end = OnceLock::new();
         let gives_up =
             || self.hurry.has_begun() && end.get_or_init(|| Deadline::after(ENDING_MAX)).passed();
-        remove_all(&self.adapter, &self.places, patience, &gives_up).map_err(|error| {
+        let remove = || self.adapter.remove_keys(&self.places, patience, &gives_up, &is_of_a_run);
+        let wait = || (!self.hurry.has_begun()).then(|| pause(LATE_WRITES)).is_some();
+        let all = remove_until_none_returns(remove, wait).and_then(|count| {
+            self.adapter.clean_up_store(&self.places, patience, &gives_up).map(|()| count)
+        });
+        all.map_err(|error| {
             record.into_iter().for_each(Recorded::leave);
             Error::with_hint(
                 format!("keys under `{}` {ARE_LEFT}: {error}", self.prefix),
@@ -199,5 +224,19 @@ impl Drop for Keys {
         if let Err(error) = self.remove() {
             status::put(&format!("raftq: warning: {error}\n"));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn late_writes_are_removed_too_unless_raftq_has_to_end() {
+        let removed = |may_wait| {
+            let mut found = [14, 6, 1, 0, 9].into_iter();
+            remove_until_none_returns(|| Ok(found.next().expect("a round")), || may_wait)
+        };
+        assert_eq!([true, false].map(removed), [Ok(21), Ok(14)]);
     }
 }
