@@ -134,7 +134,7 @@ fn a_slow_recovery_counts_only_if_it_occurs_again() {
         // So many restarted nodes wait 4 s before they stand for election.
         let slow = format!(
             "    if os.path.exists(args.data + '/state'):
-        with open(__file__ + '.starts', 'a') as starts:
+        with open(__file__ + '.starts.log', 'a') as starts:
             if starts.tell() < {times}:
                 random.uniform = lambda *_: 4
             starts.write('x')\n{START}"

@@ -143,10 +143,12 @@ fn the_leader_is_cut_off_and_killed_on_request_and_the_run_records_it() {
 }
 
 #[test]
-fn a_wipe_that_is_loaded_later_cannot_be_checked_for_data_elsewhere() {
+fn a_wipe_that_is_loaded_later_is_checked_for_data_elsewhere() {
     let directory = Scratch::new("rqtest").expect("a directory");
     let (file, adapter) = (directory.path().join("s.yaml"), directory.path().join("a.yaml"));
-    let own = include_str!("../../adapters/embedded/adapter.yaml").to_owned() + "# changed\n";
+    let vote = directory.path().join("vote-{{ node.name }}");
+    let before = format!("before: [{{ command: [touch, '{}'] }}]\n  join_args:", vote.display());
+    let own = include_str!("../../adapters/embedded/adapter.yaml").replace("join_args:", &before);
     fs::write(&adapter, own).expect("a file");
     fs::write(&file, SCENARIO.replace("embedded", &adapter.display().to_string())).expect("a file");
     let mut run = Run::start(directory, &file, &[]);
@@ -159,5 +161,5 @@ fn a_wipe_that_is_loaded_later_cannot_be_checked_for_data_elsewhere() {
     run.process.signal(nix::sys::signal::Signal::SIGINT).expect("SIGINT");
     let ran = run.ends();
     assert_eq!(ran.code, Some(2), "{}", ran.said());
-    assert!(ran.said().contains("n1 had a wipe that may not have reached"), "{}", ran.said());
+    assert!(ran.said().contains("n1 had a wipe that did not reach"), "{}", ran.said());
 }
