@@ -96,6 +96,7 @@ variants:
             (FILE, &[][..], json!({ "bacth": 1 }), "`batch`"),
             (FILE, &["old"], json!({ "batch": 1 }), "no setting `batch`"),
             (&unused, &[], json!({}), "settings.cache: no node gets it"),
+            (&FILE.replace("settings.cache", "settings.cash"), &[], json!({}), "no node gets it"),
             (&FILE.replace("[0]", "[[0]]"), &[], json!({}), "settings.cache.values"),
         ] {
             let error = read(text, variants, chosen).expect_err("a refusal").to_string();
