@@ -96,18 +96,21 @@ impl Left {
         };
         let adapter = running.adapter.with_prefix(&self.prefix);
         adapter.set_up_store(&running.places)?;
-        remove_all(&adapter, &running.places, PATIENCE, &|| false)
+        remove_all(&adapter, &running.places, PATIENCE, &|| false, || false)
     }
 }
 
 /// Removes the keys under the adapter's prefix and their place, and returns how many there were.
+/// It looks for late writes after each `wait`.
 fn remove_all(
     adapter: &Adapter,
     places: &[NodePlace],
     timeout: Duration,
     gives_up: &(dyn Fn() -> bool + Sync),
+    wait: impl Fn() -> bool,
 ) -> Result<usize, Error> {
-    let count = adapter.remove_keys(places, timeout, gives_up, &is_of_a_run)?;
+    let remove = || adapter.remove_keys(places, timeout, gives_up, &is_of_a_run);
+    let count = remove_until_none_returns(remove, wait)?;
     adapter.clean_up_store(places, timeout, gives_up).map(|()| count)
 }
 
@@ -202,12 +205,8 @@ impl Keys {
         let end = OnceLock::new();
         let gives_up =
             || self.hurry.has_begun() && end.get_or_init(|| Deadline::after(ENDING_MAX)).passed();
-        let remove = || self.adapter.remove_keys(&self.places, patience, &gives_up, &is_of_a_run);
         let wait = || (!self.hurry.has_begun()).then(|| pause(LATE_WRITES)).is_some();
-        let all = remove_until_none_returns(remove, wait).and_then(|count| {
-            self.adapter.clean_up_store(&self.places, patience, &gives_up).map(|()| count)
-        });
-        all.map_err(|error| {
+        remove_all(&self.adapter, &self.places, patience, &gives_up, wait).map_err(|error| {
             record.into_iter().for_each(Recorded::leave);
             Error::with_hint(
                 format!("keys under `{}` {ARE_LEFT}: {error}", self.prefix),
