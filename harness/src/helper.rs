@@ -113,11 +113,11 @@ impl Helper {
         }
     }
 
-    /// Makes a process stop before its program runs, unless the program `stops_itself`. It runs
-    /// among the helper's mounts if it `shares_mounts`.
-    pub(crate) fn gate(&self, launch: Launch, shares_mounts: bool, stops_itself: bool) -> Launch {
+    /// Starts a program through `raftq host enter`, with these flags. It runs among the helper's
+    /// mounts if it `shares_mounts`.
+    pub(crate) fn gate(&self, launch: Launch, shares_mounts: bool, flags: &[&str]) -> Launch {
         let mut args: Vec<OsString> = ["host", "enter"].map(Into::into).into();
-        args.extend((!stops_itself).then(|| "--stop".into()));
+        args.extend(flags.iter().map(Into::into));
         args.extend(shares_mounts.then(|| format!("--namespace=/proc/{}/ns/mnt", self.pid).into()));
         args.extend(["--".into(), launch.program.into()].into_iter().chain(launch.args));
         Launch { program: raftq().into(), args, ..launch }

@@ -361,7 +361,6 @@ impl RunState<'_> {
             findings.other_files = disk_use::other_files(&cluster)?;
         }
         findings.notes = notes::of(&cluster, !run.scenario.loads.is_empty(), leader.is_ambiguous);
-        findings.note_on_violation = notes::on_violation(&cluster);
         (findings.missed_leader, findings.several_leaders) = (leader.missed, leader.several);
         findings.reported = sampler.finish().map(|all| verdict::on_run_clock(all, epoch.into()));
         let mut outcome = self.observing.take().expect("it is there until now").finish();

@@ -13,13 +13,6 @@ const NO_WRITE: &str = "the adapter has no `write`, so only elections were teste
 
 const NO_LOAD: &str = "no load has run, so nothing shows whether acknowledged writes stay";
 
-/// What else may explain a violation.
-pub(super) fn on_violation(cluster: &Cluster) -> Option<String> {
-    let note = "raftq could not follow the nodes' files, which needs root: check that each node \
-                keeps all its data in `{{ node.data }}`";
-    cluster.misses_closed_files().then(|| note.into())
-}
-
 pub(super) fn of(cluster: &Cluster, has_load: bool, is_ambiguous: bool) -> Vec<String> {
     let adapter = cluster.adapter();
     let source = adapter.leader_source().filter(|it| *it != LeaderSource::Status);

@@ -126,7 +126,7 @@ impl RunState<'_> {
         let table = scenario.rehearse(adapter.protocol())?.table;
         let loads_apart = table.clients().is_some();
         let has_wipes = table.faults.iter().any(|fault| fault.action.wipes());
-        let may_share_files = fleet.is_none() && !adapter.keeps_data_inside();
+        let may_share_files = !adapter.keeps_data_inside();
         let faults: Vec<_> = table.faults.into_iter().filter_map(|fault| fault.host).collect();
         let adapter = adapter
             .with_key_log(secrets.map(|it| it.own_key_log()).transpose()?)

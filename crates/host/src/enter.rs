@@ -1,7 +1,8 @@
 //! Replaces this process by a program that runs in other namespaces.
 
+use crate::gate::Gate;
 use nix::sched::{CloneFlags, setns};
-use nix::sys::signal::{SigSet, Signal, raise};
+use nix::sys::signal::SigSet;
 use raftq_common::error::{Context, Result};
 use std::ffi::OsString;
 use std::fs::File;
@@ -16,9 +17,8 @@ pub struct Enter {
     /// A namespace to enter
     #[arg(long)]
     namespace: Option<PathBuf>,
-    /// Stop first, so that faults can be applied before the program runs
-    #[arg(long)]
-    stop: bool,
+    #[command(flatten)]
+    gate: Gate,
     /// The program and its arguments
     #[arg(last = true, required = true)]
     words: Vec<OsString>,
@@ -35,9 +35,7 @@ impl Enter {
                 std::env::set_current_dir(directory)?;
             }
             SigSet::empty().thread_set_mask()?;
-            if self.stop {
-                raise(Signal::SIGSTOP)?;
-            }
+            self.gate.pass()?;
             Err(Command::new(&self.words[0]).args(&self.words[1..]).exec())
         };
         exec().context(|| format!("cannot start {}", self.words[0].display()))

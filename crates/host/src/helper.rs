@@ -4,7 +4,7 @@ use crate::clock::Clocks;
 use crate::command::Commands;
 use crate::disk::Disk;
 use crate::exposure::Exposure;
-use crate::outside::DataOutside;
+use crate::outside::{DataOutside, Tracer};
 use crate::pressure::Pressure;
 use raftq_common::error::{Context, Error, Result};
 use raftq_common::host_fault::{Damage, IoFault, Script, Skew};
@@ -29,6 +29,7 @@ pub(crate) struct Helper {
     disk: Option<Disk>,
     has_lost_power: bool,
     outside: Option<DataOutside>,
+    tracer: Option<Tracer>,
 }
 
 impl Helper {
@@ -44,6 +45,7 @@ impl Helper {
             disk: None,
             has_lost_power: false,
             outside: None,
+            tracer: None,
         }
     }
 
@@ -70,8 +72,16 @@ impl Helper {
             Request::Sync => self.disk()?.sync().context(|| "syncing its disk".into())?,
             Request::WatchOutside(watch) => {
                 let outside = self.outside.insert(DataOutside::new(&watch, self.disk.is_some()));
-                return Ok(outside.unwatched().map_or(Observed::DONE, Observed::Missed));
+                let done = Observed::Done(outside.unwatched_mount.clone());
+                return Ok(outside.unwatched().map_or(done, Observed::Missed));
             }
+            Request::TraceFiles(watch) => match Tracer::new(&watch) {
+                Ok(tracer) => self.tracer = Some(tracer),
+                Err(e) => {
+                    return Ok(Observed::Missed(format!("neither fanotify nor seccomp: {e}")));
+                }
+            },
+            Request::SetStopped(is) => self.tracer.iter().for_each(|it| it.set_stopped(is)),
             Request::BeginLoad => self.outside.iter().for_each(DataOutside::begin_load),
             Request::Wipe => self.outside.iter().for_each(DataOutside::wipe),
             Request::ReportWipes => {
@@ -79,7 +89,8 @@ impl Helper {
                 return Ok(self.unless_outside(Observed::Done(unwatched)));
             }
             Request::ReportFiles => {
-                let files = self.outside.as_ref().and_then(DataOutside::written_files);
+                let watched = || self.outside.as_ref().map(DataOutside::written_files);
+                let files = self.tracer.as_ref().map(Tracer::written_files).or_else(watched);
                 return Ok(Observed::Files(files.unwrap_or_default()));
             }
             Request::ReportDiskUse => {
@@ -102,6 +113,9 @@ impl Helper {
         self.family.add(&self.processes);
         self.commands.follow(&self.processes);
         if is_start {
+            if let Some(tracer) = &self.tracer {
+                tracer.start(self.processes[0]).context(|| "tracing its files".into())?;
+            }
             if let Some(outside) = &mut self.outside {
                 let disk = self.disk.as_ref().map(Disk::devices).transpose();
                 outside.start(

@@ -10,6 +10,7 @@
 //! helper.rs     the active faults of the node
 //! enter.rs      starts a program in the node's namespaces
 //! node.rs       starts a node with a private /tmp, commands before it, and sidecars
+//! gate.rs       makes either wait for the helper
 //! image.rs      makes the files of an image its root directory
 //! disk/         a file system on a loop device, and a FUSE layer above it
 //! outside/      data that the node keeps outside its data directory
@@ -29,6 +30,7 @@ mod disk;
 mod enter;
 mod exposure;
 mod freezer;
+mod gate;
 mod helper;
 mod image;
 mod node;

@@ -2,9 +2,10 @@
 //! commands before its start, or sidecars. This process becomes the program, so its pid is that of
 //! the node.
 
+use crate::gate::Gate;
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
-use nix::sys::signal::{Signal, kill, raise};
+use nix::sys::signal::{Signal, kill};
 use nix::unistd::getppid;
 use raftq_common::error::{Context, Error, Result};
 use serde::{Deserialize, Serialize};
@@ -38,9 +39,8 @@ pub struct Node {
     /// A directory of the host that is there, too; or a text with further paths in /tmp that stay
     #[arg(long)]
     shares: Vec<String>,
-    /// Stop when the mounts are made, so that faults can be applied before any program runs
-    #[arg(long)]
-    stop: bool,
+    #[command(flatten)]
+    gate: Gate,
     /// A command that has to succeed first
     #[arg(long, value_parser = parse)]
     before: Vec<Words>,
@@ -98,9 +98,7 @@ impl Node {
             }
             program = Path::new("/").join(program.strip_prefix(root).unwrap_or(&program));
         }
-        if self.stop {
-            raise(Signal::SIGSTOP).context(|| "cannot stop".into())?;
-        }
+        self.gate.pass().context(|| "cannot wait for the helper".into())?;
         for words in due(&self.before) {
             let status = Command::new(&words[0]).args(&words[1..]).status();
             let status = status.context(|| format!("cannot start {}", words[0]))?;

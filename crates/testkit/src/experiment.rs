@@ -242,6 +242,19 @@ pub fn run_text(text: &str, args: &[&str]) -> Ran {
     start_text(text, args).ends()
 }
 
+/// The same as a root that has only a user namespace.
+#[must_use]
+pub fn run_text_without_root(text: &str) -> Ran {
+    let directory = Scratch::new("rqunit").expect("a directory");
+    fs::write(directory.path().join("s.yaml"), text).expect("a scenario");
+    let mut raftq = Command::new("unshare");
+    raftq.args(["--map-root-user", "--net", "--mount", RAFTQ, "run", "s.yaml", "--out", "run"]);
+    let ran = raftq.current_dir(directory.path()).output().expect("raftq runs");
+    let [stdout, stderr] = [ran.stdout, ran.stderr].map(|it| String::from_utf8_lossy(&it).into());
+    let out = directory.path().join("run");
+    Ran { code: ran.status.code(), stdout, stderr, out, _directory: directory }
+}
+
 /// Waits until no process of raftq is left, and no namespace whose creator is gone: for tests that
 /// start raftq in their own way. Namespaces of a raftq that still runs belong to another test.
 pub fn no_orphans() {

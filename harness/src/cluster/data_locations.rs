@@ -29,12 +29,6 @@ impl Cluster {
         }))
     }
 
-    /// Whether nodes may have shared a file, or used that of an earlier run, without being seen.
-    #[must_use]
-    pub fn misses_closed_files(&self) -> bool {
-        (0..self.size()).any(|i| self.node(i).misses_closed_files())
-    }
-
     /// See [`NodeAction::ReportOtherFiles`].
     pub fn other_files(&self, i: usize) -> Result<Observed> {
         self.node(i).ask_about_files(&NodeAction::ReportOtherFiles)

@@ -79,10 +79,6 @@ pub trait Machine: Debug + Send {
     fn written_files(&mut self) -> Result<WrittenFiles> {
         Ok(WrittenFiles::default())
     }
-    /// Whether that has only the files that were open, although others may matter.
-    fn misses_closed_files(&self) -> bool {
-        false
-    }
     /// Becomes readable when the node ends, if it runs on this host.
     fn pidfd(&self) -> Option<&OwnedFd> {
         None
@@ -145,6 +141,8 @@ impl LocalNode {
             return Ok(None);
         };
         if self.helper.is_some() {
+            // If the helper is gone, the node has to end all the same.
+            let _ = self.outside.set_stopped(true, self.helper.as_mut());
             family.signal(Signal::SIGKILL)?;
             self.release();
         }
@@ -177,8 +175,11 @@ impl LocalNode {
         let (is_watched, fresh) = (self.outside.is_watched(), self.adapter.fresh_places());
         // The launcher's mounts have to be seen before the node writes to them.
         let launcher_stops = (is_watched || !fresh.is_empty()) && !launch.launcher.is_empty();
+        let stop: &[&str] =
+            if self.outside.is_traced() { &["--stop", "--trace"] } else { &["--stop"] };
+        let (of_launcher, of_gate) = if launcher_stops { (stop, &[][..]) } else { (&[][..], stop) };
         if !launch.launcher.is_empty() {
-            let own = ["host", "node"].into_iter().chain(launcher_stops.then_some("--stop"));
+            let own = ["host", "node"].iter().chain(of_launcher).copied();
             let own = own.chain(launch.launcher.iter().map(String::as_str));
             let wrapped = std::mem::replace(&mut program, raftq().into());
             args.splice(..0, own.chain(["--"]).map(Into::into).chain([wrapped.into()]));
@@ -198,7 +199,7 @@ impl LocalNode {
         let host = self.helper.as_ref().filter(|_| shares_mounts).map(Helper::pid);
         self.outside.start(host.unwrap_or(std::process::id()));
         let family = ProcessTree::spawn(match &self.helper {
-            Some(helper) => helper.gate(launch, shares_mounts, launcher_stops),
+            Some(helper) => helper.gate(launch, shares_mounts, of_gate),
             None => launch,
         })?;
         if self.helper.is_none() && !launcher_stops {
@@ -218,10 +219,11 @@ impl LocalNode {
 
     /// Lets the helper look for data outside the data directory.
     fn watch(&mut self) -> Result<()> {
-        if let Some(request) = self.outside.watch() {
-            let response = self.ask(&request)?;
-            self.outside.set_watch(&response);
-        }
+        let Some(watch) = self.outside.watch() else { return Ok(()) };
+        let watched = self.ask(&Request::WatchOutside(watch.clone()))?;
+        let is_needed = self.outside.needs_tracing(&watched);
+        let traced = is_needed.then(|| self.ask(&Request::TraceFiles(watch))).transpose()?;
+        self.outside.set_watch(&watched, traced);
         Ok(())
     }
 
@@ -312,11 +314,15 @@ impl Machine for LocalNode {
             NodeAction::Start(joining) => self.start(joining)?,
             NodeAction::Kill => self.kill()?,
             NodeAction::Stop => return self.stop().map(Observed::Done),
-            NodeAction::Pause => self.family.iter_mut().try_for_each(ProcessTree::pause)?,
+            NodeAction::Pause => {
+                self.outside.set_stopped(true, self.helper.as_mut())?;
+                self.family.iter_mut().try_for_each(ProcessTree::pause)?;
+            }
             NodeAction::CheckPause => {
                 return Ok(self.family.as_ref().map_or(Observed::DONE, ProcessTree::check_pause));
             }
             NodeAction::Resume => {
+                self.outside.set_stopped(false, self.helper.as_mut())?;
                 return self.family.as_mut().map_or(Ok(Observed::DONE), ProcessTree::resume);
             }
             NodeAction::Wipe => self.wipe()?,
@@ -357,10 +363,6 @@ impl Machine for LocalNode {
 
     fn written_files(&mut self) -> Result<WrittenFiles> {
         self.outside.written_files(&self.pids(), self.helper.as_mut())
-    }
-
-    fn misses_closed_files(&self) -> bool {
-        self.outside.has_failed_to_watch() && !self.adapter.keeps_data_inside()
     }
 
     fn pidfd(&self) -> Option<&OwnedFd> {

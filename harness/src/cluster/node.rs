@@ -80,11 +80,6 @@ impl Node {
         self.machine.pids()
     }
 
-    /// See [`Machine::misses_closed_files`].
-    pub(super) fn misses_closed_files(&self) -> bool {
-        self.machine.misses_closed_files()
-    }
-
     /// See [`Machine::written_files`].
     pub(super) fn written_files(&mut self) -> Result<WrittenFiles> {
         self.machine.written_files()

@@ -1,15 +1,15 @@
 //! Power failures and wipes that do not reach a node's data.
 
+use super::own_adapter::EMBEDDED;
 use super::{must_end, scenario};
 use raftq_harness::owner::Scratch;
 use raftq_testkit::RAFTQ;
-use raftq_testkit::experiment::{Ran, root, run_text};
+use raftq_testkit::experiment::{Ran, root, run_text, run_text_without_root};
 use std::fs;
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::Command;
 
 const ETCD: &str = include_str!("../../../adapters/etcd/adapter.yaml");
-pub(super) const EMBEDDED: &str = include_str!("../../../adapters/embedded/adapter.yaml");
 const REPLACE: &str = "steps: [{ node: n3, do: replace }, { until: done }]\nchecks: [recovers]";
 
 fn cut_power(directory: &Scratch, adapter: &str) -> Ran {
@@ -118,18 +118,6 @@ fn a_wipe_that_leaves_data_is_undecided() {
     }
 }
 
-fn replace_unwatched(directory: &Scratch, cluster: &str) -> Output {
-    fs::write(directory.path().join("s.yaml"), scenario(cluster, REPLACE)).expect("it is written");
-    run_unwatched(directory)
-}
-
-/// Runs `s.yaml` as a root that cannot use fanotify.
-fn run_unwatched(directory: &Scratch) -> Output {
-    let mut raftq = Command::new("unshare");
-    raftq.args(["--map-root-user", "--net", "--mount", RAFTQ, "run", "s.yaml"]);
-    raftq.current_dir(directory.path()).output().expect("raftq")
-}
-
 #[test]
 fn a_wipe_that_is_not_watched_counts_only_if_the_data_is_known_to_be_inside() {
     let directory = Scratch::new("rqunit").expect("a directory");
@@ -137,32 +125,16 @@ fn a_wipe_that_is_not_watched_counts_only_if_the_data_is_known_to_be_inside() {
         let adapter = ETCD.replace("join_args:", &format!("not_data: [{listed}]\n  join_args:"));
         fs::write(directory.path().join(format!("{name}.yaml")), adapter).expect("it is written");
     }
+    let own = |name| directory.path().join(name).display().to_string();
     for (adapter, code) in [
         ("etcd, args: [--log-level=error]", 0),
         ("etcd, args: [--log-outputs=a.log]", 2),
-        ("./own.yaml", 2),
-        ("./all.yaml", 0),
+        (&own("own.yaml"), 2),
+        (&own("all.yaml"), 0),
     ] {
-        let ran = replace_unwatched(&directory, &format!("adapter: {adapter}"));
-        assert_eq!(ran.status.code(), Some(code), "{adapter}: {ran:?}");
-        let is_named = String::from_utf8_lossy(&ran.stdout).contains("could not follow its other");
-        assert_eq!(is_named, code == 2, "{ran:?}");
-    }
-}
-
-#[test]
-fn a_violation_says_if_closed_files_were_not_seen() {
-    let directory = Scratch::new("rqunit").expect("a directory");
-    let write = |name, text| fs::write(directory.path().join(name), text).expect("it is written");
-    let steps = "steps: [{ node: n1, do: crash, for: 100ms }, { until: done }]\nchecks: [durable]";
-    write("s.yaml", scenario("adapter: ./a.yaml, nodes: 1", steps));
-    for (file, code) in [("wal", 1), ("other", 0)] {
-        let before = format!("before: [{{ command: [rm, -rf, '{{{{ node.data }}}}/{file}'] }}]");
-        write("a.yaml", EMBEDDED.replace("join_args:", &format!("{before}\n  join_args:")));
-        let ran = run_unwatched(&directory);
-        assert_eq!(ran.status.code(), Some(code), "{ran:?}");
-        let has_note = String::from_utf8_lossy(&ran.stdout).contains("could not follow the nodes'");
-        assert_eq!(has_note, code == 1, "{ran:?}");
+        let ran = run_text_without_root(&scenario(&format!("adapter: {adapter}"), REPLACE));
+        assert_eq!(ran.code, Some(code), "{adapter}: {}", ran.said());
+        assert_eq!(ran.said().contains("could not follow its other"), code == 2, "{}", ran.said());
     }
 }
 

@@ -1,6 +1,6 @@
 //! Nodes that change files and names outside their data directory, on each kind of file system.
 
-use super::data_outside::EMBEDDED;
+use super::own_adapter::EMBEDDED;
 use super::{must_end, scenario};
 use fastrand::Rng;
 use raftq_harness::owner::Scratch;

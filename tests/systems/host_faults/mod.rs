@@ -4,7 +4,9 @@ mod data_outside;
 mod data_outside_generated;
 mod generated_disks;
 mod jvm;
-mod node_setups_generated;
+mod node_mounts;
+mod own_adapter;
+mod shared_files_generated;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;

@@ -35,7 +35,6 @@ use raftq_harness::workloads::Workload;
 use raftq_nemesis::Happened;
 use raftq_results::gap::{Gap, Missing};
 use raftq_results::outcome::Outcome;
-use raftq_results::outcome::VIOLATED;
 use raftq_results::run_record::{Checked, NOTHING_JUDGED, RunRecord};
 use raftq_results::sampler::Reported;
 use raftq_results::stored_run::StoredRun;
@@ -135,8 +134,6 @@ pub struct Findings {
     pub several_leaders: Option<&'static str>,
     /// What helps to understand the result.
     pub notes: Vec<String>,
-    /// One more, if the run is violated.
-    pub note_on_violation: Option<String>,
     /// Whether no node has written a file.
     pub is_in_memory: bool,
     /// The panic of each node.
@@ -174,7 +171,6 @@ pub(crate) fn summarize(
         Some(format!("{name} exited during `{rule}`, which is allowed: {how}"))
     }));
     let also_checked = also_checked(&found, &network);
-    let note = found.note_on_violation.filter(|_| decided.verdict.exit_code() == VIOLATED);
     let (scenario, faults_ns) = (&run.scenario, found.faults_ns);
     Summary {
         version: VERSION,
@@ -203,7 +199,7 @@ pub(crate) fn summarize(
         done: found.done,
         calls: found.loads.iter().map(|one| (one.workload.name(), one.counts.clone())).collect(),
         unmatched: run.adapter.unmatched(),
-        notes: found.notes.into_iter().chain(note).collect(),
+        notes: found.notes,
         is_in_memory: found.is_in_memory,
         panics: found.panics,
         network,

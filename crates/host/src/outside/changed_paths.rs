@@ -7,7 +7,8 @@ use super::path_state::{Entry, checksum, open};
 use nix::sys::fanotify::MaskFlags;
 use raftq_common::not_data::{is_named_like_log, is_text_log};
 use raftq_common::text::quoted_path;
-use std::collections::BTreeMap;
+use raftq_core::rules::host_faults::WrittenFiles;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -24,6 +25,8 @@ struct Touched {
     checksum: Option<u64>,
     /// Otherwise the node has only set its attributes.
     is_written: bool,
+    /// A directory brings its files along.
+    is_renamed: bool,
 }
 
 /// The changes that have outlasted a loss.
@@ -46,6 +49,7 @@ impl ChangedPaths {
             ..Touched::default()
         });
         touched.is_written |= is_made || mask.contains(MaskFlags::FAN_CLOSE_WRITE);
+        touched.is_renamed |= mask.contains(MaskFlags::FAN_MOVED_TO);
         if self.0.len() > PATHS_MAX {
             let is_absent = |path: &Path| Entry::at(path).is_ok_and(|it| it == Entry::Absent);
             self.0.retain(|path, it| it.entry != Some(Entry::Absent) || !is_absent(path));
@@ -66,11 +70,22 @@ impl ChangedPaths {
         Ok(())
     }
 
-    /// The files and links that the node has made or written, and that still exist.
+    /// The files and links that the node has made or written, and the directories that it has
+    /// renamed, if they still exist.
     pub(super) fn written(&self) -> impl Iterator<Item = &Path> {
-        let exists = |path: &&Path| matches!(Entry::at(path), Ok(Entry::File(_) | Entry::Link(_)));
-        let written = self.0.iter().filter(|(_, touched)| touched.is_written);
-        written.map(|(path, _)| path.as_path()).filter(exists)
+        let counts = |(path, touched): &(&PathBuf, &Touched)| match Entry::at(path) {
+            Ok(Entry::File(_) | Entry::Link(_)) => touched.is_written,
+            Ok(Entry::Directory(_)) => touched.is_renamed,
+            _ => false,
+        };
+        self.0.iter().filter(counts).map(|(path, _)| path.as_path())
+    }
+
+    /// Those, of a node that has read these logs after a restart.
+    pub(super) fn written_files(&self, read_logs: &BTreeSet<PathBuf>) -> WrittenFiles {
+        let mut files = WrittenFiles::default();
+        self.written().for_each(|path| files.add(path, is_log(path) && !read_logs.contains(path)));
+        files
     }
 
     /// The node's disk has lost what was not synced, or everything. `with_start` says whether that
@@ -98,7 +113,7 @@ impl ChangedPaths {
 }
 
 /// Whether this is a log of text, or a link to a log.
-pub(super) fn is_log(path: &Path) -> bool {
+fn is_log(path: &Path) -> bool {
     match path.read_link() {
         Ok(target) => is_named_like_log(&target),
         Err(_) => open(path).is_some_and(|file| is_text_log(path, &file)),

@@ -8,6 +8,7 @@
 //! processes.rs     separates its events from those of other programs
 //! mounts.rs        chooses one of these for each mount:
 //!   file_systems.rs, directories.rs, mount_marks.rs
+//! tracer.rs        finds the written files without fanotify
 //! ```
 
 mod changed_paths;
@@ -18,6 +19,7 @@ mod mount_marks;
 mod mounts;
 mod path_state;
 mod processes;
+mod tracer;
 mod watcher;
 
 use crate::lock;
@@ -31,6 +33,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use watcher::Watcher;
 
+pub(crate) use tracer::Tracer;
+
 /// How often events are collected.
 const STEP: Duration = Duration::from_millis(100);
 
@@ -38,17 +42,22 @@ pub(crate) struct DataOutside {
     /// Or why nothing is watched.
     watching: Result<(Arc<Mutex<Watcher>>, Repeated), String>,
     is_start_synced: bool,
+    /// Why a mount of a node without a disk cannot be watched.
+    pub(crate) unwatched_mount: Option<String>,
 }
 
 impl DataOutside {
     /// Moves this process into a new mount namespace, unless it `has_own_mounts`.
     pub(crate) fn new(watch: &Watch, has_own_mounts: bool) -> Self {
         let not_data = NotData::new(&watch.not_data, &watch.data);
+        let mut unwatched_mount = None;
         let start = || {
-            let mounts = Mounts::new(not_data.clone(), watch.is_known_inside)?;
+            let mut mounts = Mounts::new(not_data.clone(), watch.is_known_inside)?;
             // Mounts still propagate to the host and back.
             if !has_own_mounts {
                 unshare(CloneFlags::CLONE_NEWNS)?;
+                mounts.watch_own(raftq_common::mounts::own());
+                unwatched_mount = mounts.doubt(true);
             }
             let watcher = Arc::new(Mutex::new(Watcher::new(not_data, mounts)));
             let shared = Arc::clone(&watcher);
@@ -59,7 +68,7 @@ impl DataOutside {
             io::Result::Ok((watcher, Repeated::start(STEP, step).map_err(io::Error::other)?))
         };
         let watching = start().map_err(|e| e.to_string());
-        Self { watching, is_start_synced: watch.is_start_synced }
+        Self { watching, is_start_synced: watch.is_start_synced, unwatched_mount }
     }
 
     /// These processes are about to run the node's program, with a disk on these devices.
@@ -95,8 +104,10 @@ impl DataOutside {
     }
 
     /// The files that the node has written, and that still exist.
-    pub(crate) fn written_files(&self) -> Option<WrittenFiles> {
-        self.with_events(|watcher| watcher.written_files())
+    pub(crate) fn written_files(&self) -> WrittenFiles {
+        let unseen = self.watching.as_ref().err().cloned();
+        let none = WrittenFiles { unseen, ..WrittenFiles::default() };
+        self.with_events(|watcher| watcher.written_files()).unwrap_or(none)
     }
 
     /// Does a job after the events so far.

@@ -97,15 +97,7 @@ impl Mounts {
         }
         let latest = mounts::own();
         own.extend(latest.iter().cloned());
-        let mut latest = self.with_files(latest);
-        latest.sort_by_key(|mount| mount.kind == "overlay");
-        for mount in latest {
-            let key = (mount.device, mount.at.clone());
-            if !self.has_names.contains_key(&key) {
-                let has_names = self.watch_names(&mount);
-                self.has_names.insert(key, has_names);
-            }
-        }
+        self.watch_own(latest);
         of_node.retain(|(_, mount)| self.needs_mark(mount, &own));
         for (_, mount) in &of_node {
             if self.marked.insert(mount.id) && is_late && own.iter().all(|it| it.id != mount.id) {
@@ -117,6 +109,19 @@ impl Mounts {
             self.marks.add(&group()?, of_node);
         }
         Ok(())
+    }
+
+    /// Watches the names on the new ones of these mounts, which are this process's.
+    pub(super) fn watch_own(&mut self, own: Vec<Mount>) {
+        let mut own = self.with_files(own);
+        own.sort_by_key(|mount| mount.kind == "overlay");
+        for mount in own {
+            let key = (mount.device, mount.at.clone());
+            if !self.has_names.contains_key(&key) {
+                let has_names = self.watch_names(&mount);
+                self.has_names.insert(key, has_names);
+            }
+        }
     }
 
     /// A change may have ended a mark.

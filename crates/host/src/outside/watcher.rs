@@ -1,6 +1,6 @@
 //! Passes the events of one node's files to its changes.
 
-use super::changed_paths::{ChangedPaths, is_log};
+use super::changed_paths::ChangedPaths;
 use super::logs::{Logs, READS};
 use super::mount_marks;
 use super::mounts::Mounts;
@@ -91,11 +91,9 @@ impl Watcher {
     }
 
     pub(super) fn written_files(&self) -> WrittenFiles {
-        let mut files = WrittenFiles::default();
-        for path in self.changes.written() {
-            files.add(path, is_log(path) && !self.earlier_logs.read.contains(path));
-        }
-        files
+        let unseen = self.unseen.clone().or_else(|| self.mounts.doubt(true));
+        let files = self.changes.written_files(&self.earlier_logs.read);
+        WrittenFiles { unseen: unseen.or_else(|| self.doubt.clone()), ..files }
     }
 
     /// After an error, a change or a read may have gone unnoticed.

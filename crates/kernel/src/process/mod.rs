@@ -9,6 +9,7 @@
 //! signals       signals as a descriptor; environment: variables for all children
 //! go_probe      the secrets of TLS in Go processes
 //! perf_records  the forks and mappings of a process and its descendants
+//! file_calls    their calls that open files and make names
 //! ptrace, vdso  tracing, and the clock functions of another process
 //! ```
 
@@ -16,6 +17,7 @@ pub mod apparmor;
 pub mod as_user;
 pub mod capabilities;
 pub mod environment;
+pub mod file_calls;
 pub mod go_probe;
 pub mod heap;
 pub mod heartbeat;

@@ -32,6 +32,8 @@ pub(super) struct OutsideData {
     adapter: Adapter,
     data: PathBuf,
     watching: Watching,
+    /// The response to [`Request::TraceFiles`].
+    tracing: Option<Observed>,
     /// Earlier files are not of this run.
     created: SystemTime,
     /// Those of the beginning of the load.
@@ -64,6 +66,7 @@ impl OutsideData {
             adapter: adapter.clone(),
             data: data.into(),
             watching: Watching::NotAsked,
+            tracing: None,
             // The times of files lag behind the clock.
             created: UNIX_EPOCH + Duration::from(since_1970() + now_ns())
                 - Duration::from_millis(50),
@@ -76,24 +79,30 @@ impl OutsideData {
         }
     }
 
-    /// What the helper has to be asked before the node starts. Pass its response to `set_watch`.
-    pub(super) fn watch(&self) -> Option<Request> {
+    /// What the helper has to watch before the node starts. Pass its responses to `set_watch`.
+    pub(super) fn watch(&self) -> Option<Watch> {
         let plan = self.adapter.disk();
         let is_due = self.watching == Watching::NotAsked
             && (plan.is_some() || self.adapter.watches_files())
             && !self.not_data().has_all();
-        is_due.then(|| {
-            Request::WatchOutside(Watch {
-                data: self.data.clone(),
-                not_data: self.adapter.not_data().to_vec(),
-                is_known_inside: self.adapter.keeps_data_inside(),
-                is_start_synced: plan.is_some_and(|plan| plan.sync_after_start),
-            })
+        is_due.then(|| Watch {
+            data: self.data.clone(),
+            not_data: self.adapter.not_data().to_vec(),
+            is_known_inside: self.adapter.keeps_data_inside(),
+            is_start_synced: plan.is_some_and(|plan| plan.sync_after_start),
         })
     }
 
-    pub(super) fn set_watch(&mut self, response: &Observed) {
-        let has_failed = matches!(response, Observed::Missed(_));
+    /// Whether the helper has to trace the node, too. A disk that hangs would hold the tracer.
+    pub(super) fn needs_tracing(&self, watched: &Observed) -> bool {
+        *watched != Observed::DONE
+            && !self.adapter.keeps_data_inside()
+            && self.adapter.disk().is_none()
+    }
+
+    pub(super) fn set_watch(&mut self, watched: &Observed, traced: Option<Observed>) {
+        self.tracing = traced;
+        let has_failed = matches!(watched, Observed::Missed(_));
         self.watching = if has_failed { Watching::Failed } else { Watching::Active };
     }
 
@@ -102,9 +111,14 @@ impl OutsideData {
         self.watching == Watching::Active
     }
 
-    /// Whether its files should have been followed, and could not be.
-    pub(super) fn has_failed_to_watch(&self) -> bool {
-        self.watching == Watching::Failed
+    pub(super) fn is_traced(&self) -> bool {
+        self.tracing == Some(Observed::DONE)
+    }
+
+    /// See [`Request::SetStopped`].
+    pub(super) fn set_stopped(&self, is_stopped: bool, helper: Option<&mut Helper>) -> Result<()> {
+        let helper = helper.filter(|_| self.is_traced());
+        helper.map_or(Ok(()), |it| it.ask(&Request::SetStopped(is_stopped)).map(drop))
     }
 
     /// The node is about to start among the mounts of the process `host`.
@@ -171,15 +185,22 @@ impl OutsideData {
         let is_older = |path: &PathBuf| {
             path.metadata().and_then(|it| it.created()).is_ok_and(|at| at < self.created)
         };
-        let written = self.written_files(pids, helper)?.data;
-        let older = quoted_paths(&written.into_iter().filter(is_older).collect());
+        let WrittenFiles { data, unseen, .. } = self.written_files(pids, helper)?;
+        let older = quoted_paths(&data.into_iter().filter(is_older).collect());
         let older = older.map(|it| format!("has started with {it} from before this run"));
         let lost = self.lost.as_ref().map(|it| {
             format!("lost {it} at a restart, like all files in its `private_tmp` or `image`")
         });
         let mounted = self.mounts.in_data().filter(|_| self.adapter.disk().is_some());
         let mounted = mounted.map(|what| format!("may have lost {what}, which is not on its disk"));
-        Ok(Observed::Done(older.or(lost).or(mounted)))
+        let unseen = self.tracing.clone().and_then(Observed::remark).or(unseen);
+        let unseen = unseen.filter(|_| !self.adapter.keeps_data_inside()).map(|why| {
+            format!(
+                "may have used a file of another node or of an earlier run: raftq could not follow \
+                 all its files ({why}; the pattern `*` lists them all)"
+            )
+        });
+        Ok(Observed::Done(older.or(lost).or(mounted).or(unseen)))
     }
 
     /// What the node has written outside its data directory, as far as raftq has seen it.
@@ -190,7 +211,7 @@ impl OutsideData {
     ) -> Result<WrittenFiles> {
         let mut all = open_files::of(pids, self.not_data());
         all.extend(self.open_files.clone().unwrap_or_default());
-        if let Some(helper) = helper.filter(|_| self.is_watched())
+        if let Some(helper) = helper.filter(|_| self.watching != Watching::NotAsked)
             && let Observed::Files(written) = helper.ask(&Request::ReportFiles)?
         {
             all.extend(written);

@@ -18,6 +18,8 @@ pub struct WrittenFiles {
     pub all: BTreeSet<PathBuf>,
     /// Those on which it may depend.
     pub data: BTreeSet<PathBuf>,
+    /// Why it may have written others.
+    pub unseen: Option<String>,
 }
 
 impl WrittenFiles {
@@ -32,6 +34,7 @@ impl WrittenFiles {
     pub fn extend(&mut self, other: Self) {
         self.all.extend(other.all);
         self.data.extend(other.data);
+        self.unseen = self.unseen.take().or(other.unseen);
     }
 }
 

@@ -27,7 +27,7 @@ impl Activation {
 }
 
 /// Where a node is expected to keep its data.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Watch {
     /// Its data directory.
     pub data: PathBuf,
@@ -68,8 +68,14 @@ pub enum Request {
     /// Write all that is on the disk through, as `sync` does.
     Sync,
     /// Look for data outside the data directory, from the node's next start on. Unless the response
-    /// is a miss, the node has to run among the helper's mounts.
+    /// is a miss, the node has to run among the helper's mounts. It has a remark if the node has no
+    /// disk, and one of the mounts cannot be watched.
     WatchOutside(Watch),
+    /// Find the files that the node writes by its system calls instead. Unless the response is a
+    /// miss, each start needs `--trace`.
+    TraceFiles(Watch),
+    /// Whether raftq is about to stop or kill a node that is traced, or has resumed it.
+    SetStopped(bool),
     /// The node has ended, and its data directory is emptied.
     Wipe,
     /// The response is a miss if data outside may have outlasted a wipe. It has a remark if the

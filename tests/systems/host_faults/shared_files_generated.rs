@@ -1,0 +1,142 @@
+//! Nodes that share a file with each other, or with an earlier run.
+
+use super::own_adapter::{Privileges, shell};
+use fastrand::Rng;
+use raftq_harness::owner::Scratch;
+use raftq_testkit::experiment::Ran;
+use serde_json::json;
+use std::fs;
+use std::process::Command;
+
+/// `RAFTQ_DATA_OUTSIDE=500` tries more.
+fn seeds() -> std::ops::Range<u64> {
+    0..std::env::var("RAFTQ_DATA_OUTSIDE").map_or(20, |it| it.parse().expect("a number"))
+}
+
+/// Ways to write to the file `$f`, and whether the node may depend on it even if it is a log.
+const WRITES: [(&str, bool); 10] = [
+    ("echo $1 >>$f", false),
+    ("echo $1 >$f.$1; mv $f.$1 $f", false),
+    ("exec 3>>$f; sleep 1000 >/dev/null 2>&1 &", false),
+    ("ln -s $1.log $f.$1; mv -T $f.$1 $f", false),
+    ("printf \"\\0\" >>$f", true),
+    ("echo $1 >>$f; cat $f", true),
+    ("ln -sf $f $0/link; echo $1 >>$0/link", false),
+    ("cd $(dirname $f); echo $1 >>../files/$(basename $f)", false),
+    ("echo $1 >$f.$1; ln $f.$1 $f; rm $f.$1", false),
+    ("mkdir $f.$1; mv -T $f.$1 $f", true),
+];
+
+const UNSEEN: &str = "raftq could not follow all its files";
+
+#[derive(Debug)]
+struct Sharing {
+    write: (&'static str, bool),
+    name: &'static str,
+    is_listed: bool,
+    is_on_fuse: bool,
+    has_private_tmp: bool,
+    privileges: Privileges,
+    fault: &'static str,
+}
+
+impl Sharing {
+    fn draw(seed: u64) -> Self {
+        let mut rng = Rng::with_seed(seed);
+        let names = ["state", "state", "state.log", "state.log", "state-$1"];
+        let is_root = (seed as usize / WRITES.len()).is_multiple_of(2);
+        let faults = ["crash", if is_root { "power_failure" } else { "kill" }];
+        Self {
+            write: WRITES[seed as usize % WRITES.len()],
+            name: names[rng.usize(..names.len())],
+            is_listed: rng.u8(..6) == 0,
+            is_on_fuse: rng.u8(..4) == 0,
+            has_private_tmp: rng.u8(..4) == 0,
+            privileges: if is_root { Privileges::Root } else { Privileges::UserNamespace },
+            fault: faults[rng.usize(..faults.len())],
+        }
+    }
+
+    fn run(&self) -> Ran {
+        let directory = Scratch::new("rqunit").expect("a directory");
+        let files = directory.path().join("files");
+        fs::create_dir(&files).expect("it is made");
+        if self.is_on_fuse {
+            let mount = "mkdir $0.below && bindfs $0.below $0";
+            let status = Command::new("sh").args(["-c", mount]).arg(&files).status();
+            assert!(status.expect("a shell").success());
+        }
+        // Each restart forgets all writes.
+        let (at, (write, _)) = (files.display(), self.write);
+        let script = format!("rm -rf $0/wal; f={at}/{}; {write}", self.name);
+        let listed = if self.is_listed { "files/*" } else { "other" };
+        let keys = [
+            ("before", shell(&script)),
+            ("not_data", json!([listed])),
+            ("private_tmp", json!(self.has_private_tmp)),
+        ];
+        let fault = json!({ "node": "any", "do": self.fault, "for": "100ms" });
+        let ran = self.privileges.run(&directory, &keys, 2, &[fault]);
+        let _ = nix::mount::umount2(&files, nix::mount::MntFlags::MNT_DETACH);
+        ran
+    }
+
+    /// The words of the result, if it is undecided.
+    fn doubt(&self) -> Option<&'static str> {
+        let (write, is_always_data) = self.write;
+        let is_link_to_log = write.contains("$1.log");
+        let is_data = is_always_data || self.name == "state" && !is_link_to_log;
+        let is_shared = is_data && !self.name.contains('$');
+        if self.is_listed {
+            None
+        } else if self.is_on_fuse && self.privileges == Privileges::Root {
+            // Only the contents of its files are watched. Its names are the server's.
+            let is_seen = write.starts_with("exec") && is_shared;
+            let has_contents = write.contains('>');
+            has_contents.then_some(if is_seen { "both write to" } else { UNSEEN })
+        } else {
+            is_shared.then_some("n1 and n2 both write to")
+        }
+    }
+}
+
+#[test]
+fn a_file_that_nodes_share_may_explain_a_violation() {
+    let mut codes = Vec::new();
+    for case in seeds().map(Sharing::draw) {
+        let (ran, doubt) = (case.run(), case.doubt());
+        let code = if doubt.is_some() { 2 } else { 1 };
+        assert_eq!(ran.code, Some(code), "{case:?}\n{}", ran.said());
+        assert!(ran.said().contains(doubt.unwrap_or("violated")), "{case:?}\n{}", ran.said());
+        codes.push(code);
+    }
+    assert!(codes.contains(&1) && codes.contains(&2), "the seeds have only one kind of case");
+}
+
+#[test]
+fn a_file_of_an_earlier_run_may_explain_a_violation_even_if_it_is_closed() {
+    let crash = [json!({ "node": "n1", "do": "crash", "for": "100ms" })];
+    for privileges in [Privileges::Root, Privileges::UserNamespace] {
+        let directory = Scratch::new("rqunit").expect("a directory");
+        let script = format!("rm -rf $0/wal; echo 1 >>{}/applied", directory.path().display());
+        for code in [1, 2] {
+            let ran = privileges.run(&directory, &[("before", shell(&script))], 1, &crash);
+            assert_eq!(ran.code, Some(code), "{}", ran.said());
+            assert_eq!(ran.said().contains("/applied` from before this run"), code == 2);
+        }
+    }
+}
+
+#[test]
+fn files_that_cannot_be_seen_make_only_a_violation_undecided() {
+    let crash = [json!({ "node": "n1", "do": "crash", "for": "100ms" })];
+    let io_uring = "python3 -B -c 'import ctypes; ctypes.CDLL(None).syscall(425, 0, 0)'";
+    for (lost, listed, code) in [("wal", "other", 2), ("wal", "*", 1), ("other", "other", 0)] {
+        let directory = Scratch::new("rqunit").expect("a directory");
+        let before = shell(&format!("rm -rf $0/{lost}; {io_uring}"));
+        let keys = [("before", before), ("not_data", json!([listed]))];
+        let ran = Privileges::UserNamespace.run(&directory, &keys, 1, &crash);
+        assert_eq!(ran.code, Some(code), "{}", ran.said());
+        assert_eq!(ran.said().contains(&format!("{UNSEEN} (it uses io_uring")), code == 2);
+    }
+}
