@@ -2,8 +2,9 @@
 
 use super::own_adapter::{Privileges, shell};
 use fastrand::Rng;
+use raftq_common::clock::wait_for;
 use raftq_harness::owner::Scratch;
-use raftq_testkit::experiment::Ran;
+use raftq_testkit::experiment::{LIMIT, Ran, STEP};
 use serde_json::json;
 use std::fs;
 use std::process::Command;
@@ -23,7 +24,7 @@ const WRITES: [(&str, bool); 10] = [
     ("echo $1 >>$f; cat $f", true),
     ("ln -sf $f $0/link; echo $1 >>$0/link", false),
     ("cd $(dirname $f); echo $1 >>../files/$(basename $f)", false),
-    ("echo $1 >$f.$1; ln $f.$1 $f; rm $f.$1", false),
+    ("echo $1 >$f.$1; ln -f $f.$1 $f; rm $f.$1", false),
     ("mkdir $f.$1; mv -T $f.$1 $f", true),
 ];
 
@@ -113,16 +114,42 @@ fn a_file_that_nodes_share_may_explain_a_violation() {
     assert!(codes.contains(&1) && codes.contains(&2), "the seeds have only one kind of case");
 }
 
+/// What a node does with the file `$d/f`, and whether it then depends on one of an earlier run.
+const REUSES: [(&str, bool); 9] = [
+    ("echo 1 >>$d/f", true),
+    ("cat $d/f; echo 1 >$d/new; mv $d/new $d/f", true),
+    ("read x <$d/f; rm $d/f; echo 1 >$d/f", true),
+    ("mv $d/f $0/f", true),
+    ("cp $d/f $0; rm -r $d; mkdir $d", true),
+    ("cat $d/f; sleep 0.3; mv $d $d.$$; rm -r $d.$$; mkdir $d; echo 1 >$d/f", true),
+    ("cat $d/f", false),
+    ("rm -r $d; mkdir $d; echo 1 >$d/f; cat $d/f", false),
+    ("echo 1 >$d/new; mv $d/new $d/f; cat $d/f", false),
+];
+
 #[test]
-fn a_file_of_an_earlier_run_may_explain_a_violation_even_if_it_is_closed() {
+fn a_file_of_an_earlier_run_may_explain_a_violation_whatever_becomes_of_it() {
     let crash = [json!({ "node": "n1", "do": "crash", "for": "100ms" })];
-    for privileges in [Privileges::Root, Privileges::UserNamespace] {
-        let directory = Scratch::new("rqunit").expect("a directory");
-        let script = format!("rm -rf $0/wal; echo 1 >>{}/applied", directory.path().display());
-        for code in [1, 2] {
+    for (number, (reuse, depends)) in REUSES.into_iter().enumerate() {
+        let all = [(Privileges::Root, true), (Privileges::UserNamespace, true)];
+        let without_file = (all[number % 2].0, false);
+        for (privileges, has_file) in all.into_iter().chain(depends.then_some(without_file)) {
+            let directory = Scratch::new("rqunit").expect("a directory");
+            let old = directory.path().join("old");
+            if has_file {
+                fs::create_dir(&old).expect("it is made");
+                fs::write(old.join("f"), "0\n").expect("it is written");
+                // raftq allows for the coarse times of files.
+                let age = || old.join("f").metadata().ok()?.modified().ok()?.elapsed().ok();
+                let is_old = || age().filter(|it| it.as_millis() > 100);
+                wait_for("the file to age", LIMIT, STEP, is_old).expect("time passes");
+            }
+            let script = format!("rm -rf $0/wal; d={}; mkdir -p $d; {reuse}; true", old.display());
             let ran = privileges.run(&directory, &[("before", shell(&script))], 1, &crash);
-            assert_eq!(ran.code, Some(code), "{}", ran.said());
-            assert_eq!(ran.said().contains("/applied` from before this run"), code == 2);
+            let (is_named, said) = (depends && has_file, ran.said());
+            let case = format!("{reuse}, {privileges:?}, {has_file}: {said}");
+            assert_eq!(ran.code, Some(if is_named { 2 } else { 1 }), "{case}");
+            assert_eq!(said.contains("` from before this run"), is_named, "{case}");
         }
     }
 }

@@ -39,6 +39,10 @@ pub(super) struct Survivors {
 impl ChangedPaths {
     /// The first event of a path shows what it has been before.
     pub(super) fn note(&mut self, path: PathBuf, mask: MaskFlags) -> io::Result<()> {
+        let mask = mask - MaskFlags::FAN_OPEN;
+        if (mask - MaskFlags::FAN_ONDIR).is_empty() {
+            return Ok(());
+        }
         // It is a file without a name, or its removal has another event.
         if mask == MaskFlags::FAN_CLOSE_WRITE && Entry::at(&path)? == Entry::Absent {
             return Ok(());
@@ -60,6 +64,11 @@ impl ChangedPaths {
             }
         }
         Ok(())
+    }
+
+    /// Whether the node has written this path, or made a directory above it.
+    pub(super) fn has_made(&self, path: &Path) -> bool {
+        path.ancestors().any(|it| self.0.get(it).is_some_and(|touched| touched.is_written))
     }
 
     /// What the node has written so far belongs to its start, and a later start may write it again.
@@ -113,7 +122,7 @@ impl ChangedPaths {
 }
 
 /// Whether this is a log of text, or a link to a log.
-fn is_log(path: &Path) -> bool {
+pub(super) fn is_log(path: &Path) -> bool {
     match path.read_link() {
         Ok(target) => is_named_like_log(&target),
         Err(_) => open(path).is_some_and(|file| is_text_log(path, &file)),

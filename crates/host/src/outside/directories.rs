@@ -21,9 +21,10 @@ pub(super) struct Directories {
 }
 
 impl Directories {
-    pub(super) fn below(top: &Path, not_data: &NotData) -> io::Result<Self> {
+    pub(super) fn below(top: &Path, not_data: &NotData, with_opens: bool) -> io::Result<Self> {
         let mount_points = mounts::own().into_iter().map(|mount| mount.at).collect();
-        let (events, paths, not_data) = (NameEvents::new()?, BTreeMap::new(), not_data.clone());
+        let (events, paths, not_data) =
+            (NameEvents::new(with_opens)?, BTreeMap::new(), not_data.clone());
         let mut all = Self { events, paths, mount_points, not_data };
         all.add(top, drop).map(|()| all)
     }

@@ -21,8 +21,8 @@ pub(super) struct FileSystems {
 }
 
 impl FileSystems {
-    pub(super) fn new() -> io::Result<Self> {
-        Ok(Self { events: NameEvents::new()?, mounted_at: BTreeMap::new() })
+    pub(super) fn new(with_opens: bool) -> io::Result<Self> {
+        Ok(Self { events: NameEvents::new(with_opens)?, mounted_at: BTreeMap::new() })
     }
 
     pub(super) fn watch(&mut self, mount: &Mount) -> io::Result<()> {

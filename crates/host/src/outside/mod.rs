@@ -5,6 +5,7 @@
 //! watcher.rs       collects the events
 //! changed_paths.rs the paths that the node has touched, and which of them count (path_state.rs)
 //! logs.rs          notices that it reads a log after a loss or a restart
+//! older_files.rs   the files of earlier runs that it has replaced
 //! processes.rs     separates its events from those of other programs
 //! mounts.rs        chooses one of these for each mount:
 //!   file_systems.rs, directories.rs, mount_marks.rs
@@ -17,6 +18,7 @@ mod file_systems;
 mod logs;
 mod mount_marks;
 mod mounts;
+mod older_files;
 mod path_state;
 mod processes;
 mod tracer;

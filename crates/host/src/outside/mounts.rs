@@ -59,7 +59,7 @@ impl Mounts {
             not_data,
             is_known_inside,
             disk: Vec::new(),
-            file_systems: FileSystems::new()?,
+            file_systems: FileSystems::new(!is_known_inside)?,
             directories: Vec::new(),
             marks: MountMarks::default(),
             has_names: BTreeMap::new(),
@@ -180,7 +180,7 @@ impl Mounts {
         if self.file_systems.watch(mount).is_ok() {
             return true;
         }
-        match Directories::below(&mount.at, &self.not_data) {
+        match Directories::below(&mount.at, &self.not_data, !self.is_known_inside) {
             Ok(directories) => {
                 self.directories.push(directories);
                 return true;

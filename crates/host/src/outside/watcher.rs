@@ -4,6 +4,7 @@ use super::changed_paths::ChangedPaths;
 use super::logs::{Logs, READS};
 use super::mount_marks;
 use super::mounts::Mounts;
+use super::older_files::OlderFiles;
 use super::processes::Processes;
 use nix::sys::fanotify::Fanotify;
 use raftq_common::not_data::{NotData, is_named_like_log};
@@ -20,6 +21,7 @@ pub(super) struct Watcher {
     mounts: Mounts,
     processes: Processes,
     changes: ChangedPaths,
+    older: OlderFiles,
     /// Those that have outlasted a loss, and those that have outlasted any restart.
     logs: Logs,
     earlier_logs: Logs,
@@ -44,6 +46,7 @@ impl Watcher {
             mounts,
             processes: Processes::default(),
             changes: ChangedPaths::default(),
+            older: OlderFiles::default(),
             logs: Logs::default(),
             earlier_logs: Logs::default(),
             group: None,
@@ -93,7 +96,8 @@ impl Watcher {
     pub(super) fn written_files(&self) -> WrittenFiles {
         let unseen = self.unseen.clone().or_else(|| self.mounts.doubt(true));
         let files = self.changes.written_files(&self.earlier_logs.read);
-        WrittenFiles { unseen: unseen.or_else(|| self.doubt.clone()), ..files }
+        let unseen = unseen.or_else(|| self.doubt.clone());
+        WrittenFiles { replaced: self.older.replaced(), unseen, ..files }
     }
 
     /// After an error, a change or a read may have gone unnoticed.
@@ -129,11 +133,18 @@ impl Watcher {
         for event in &of_names {
             let is_of_node = is_of_node(self, event.1.pid);
             self.attempt(|it| {
-                let mut paths = it.mounts.paths(event, is_of_node)?;
+                let (mut paths, mask) = (it.mounts.paths(event, is_of_node)?, event.1.mask);
+                if is_of_node && paths.is_empty() {
+                    it.older.note_without_path(mask);
+                }
                 paths.retain(|path| !it.not_data.has(path) && !it.outputs.contains(path));
-                paths.into_iter().try_for_each(|path| it.changes.note(path, event.1.mask))
+                paths.into_iter().try_for_each(|path| {
+                    let noted = it.older.note(&path, mask, &it.changes);
+                    it.changes.note(path, mask).and(noted)
+                })
             });
         }
+        self.older.end_batch();
         for event in of_files.into_iter().flatten() {
             self.attempt(|it| {
                 let event = event?;

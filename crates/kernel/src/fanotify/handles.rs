@@ -31,7 +31,7 @@ const EVENTS: MaskFlags = MaskFlags::FAN_CREATE
     .union(MaskFlags::FAN_ONDIR);
 
 /// The events of the file systems and directories that are watched.
-pub struct NameEvents(Fanotify);
+pub struct NameEvents(Fanotify, MaskFlags);
 
 /// The words of a `file_handle`: its length, its type and its bytes.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -52,16 +52,17 @@ pub struct Event {
 }
 
 impl NameEvents {
-    /// Needs Linux 5.9.
-    pub fn new() -> io::Result<Self> {
+    /// Needs Linux 5.9. Each opening of a file is an event, too, if it is `with_opens`.
+    pub fn new(with_opens: bool) -> io::Result<Self> {
+        let events = if with_opens { EVENTS | MaskFlags::FAN_OPEN } else { EVENTS };
         let names = InitFlags::from_bits_retain(libc::FAN_REPORT_DFID_NAME);
-        super::group(names | InitFlags::FAN_UNLIMITED_QUEUE).map(Self)
+        super::group(names | InitFlags::FAN_UNLIMITED_QUEUE).map(|group| Self(group, events))
     }
 
     /// Watches the file system of this path, and returns its number.
     pub fn watch_file_system(&self, path: &Path) -> io::Result<u64> {
         let how = MarkFlags::FAN_MARK_ADD | MarkFlags::FAN_MARK_FILESYSTEM;
-        self.0.mark(how, EVENTS, CWD, Some(path))?;
+        self.0.mark(how, self.1, CWD, Some(path))?;
         Ok(statvfs(path)?.f_fsid)
     }
 
@@ -70,7 +71,7 @@ impl NameEvents {
     pub fn watch_directory(&self, path: &Path) -> io::Result<Handle> {
         const ONLY_TO_COMPARE: libc::c_int = 0x200;
         let how = MarkFlags::FAN_MARK_ADD | MarkFlags::FAN_MARK_ONLYDIR;
-        let events = EVENTS | MaskFlags::FAN_EVENT_ON_CHILD;
+        let events = self.1 | MaskFlags::FAN_EVENT_ON_CHILD;
         self.0.mark(how | MarkFlags::FAN_MARK_DONT_FOLLOW, events, CWD, Some(path))?;
         let (room, mut mount) = (libc::MAX_HANDLE_SZ.cast_unsigned(), 0);
         let mut words = vec![0; 2 + room as usize / 4];

@@ -39,9 +39,12 @@ const CALLS: &[(c_long, Place, Effect)] = &[
     (libc::SYS_openat, (Some(0), 1), Effect::Flags(2)),
     (libc::SYS_openat2, (Some(0), 1), Effect::FlagsAt(2)),
     (libc::SYS_linkat, (Some(2), 3), Effect::Always(Access::Link)),
+    (libc::SYS_mkdirat, (Some(0), 1), Effect::Always(Access::MakeDirectory)),
     (libc::SYS_symlinkat, (Some(1), 2), Effect::Always(Access::Link)),
-    (RENAMEAT, (Some(2), 3), Effect::Always(Access::Rename)),
-    (libc::SYS_renameat2, (Some(2), 3), Effect::Always(Access::Rename)),
+    (RENAMEAT, (Some(0), 1), Effect::Always(Access::RenameFrom)),
+    (RENAMEAT, (Some(2), 3), Effect::Always(Access::RenameTo)),
+    (libc::SYS_renameat2, (Some(0), 1), Effect::Always(Access::RenameFrom)),
+    (libc::SYS_renameat2, (Some(2), 3), Effect::Always(Access::RenameTo)),
     #[cfg(target_arch = "x86_64")]
     (libc::SYS_open, (None, 0), Effect::Flags(1)),
     #[cfg(target_arch = "x86_64")]
@@ -49,9 +52,13 @@ const CALLS: &[(c_long, Place, Effect)] = &[
     #[cfg(target_arch = "x86_64")]
     (libc::SYS_link, (None, 1), Effect::Always(Access::Link)),
     #[cfg(target_arch = "x86_64")]
+    (libc::SYS_mkdir, (None, 0), Effect::Always(Access::MakeDirectory)),
+    #[cfg(target_arch = "x86_64")]
     (libc::SYS_symlink, (None, 1), Effect::Always(Access::Link)),
     #[cfg(target_arch = "x86_64")]
-    (libc::SYS_rename, (None, 1), Effect::Always(Access::Rename)),
+    (libc::SYS_rename, (None, 0), Effect::Always(Access::RenameFrom)),
+    #[cfg(target_arch = "x86_64")]
+    (libc::SYS_rename, (None, 1), Effect::Always(Access::RenameTo)),
 ];
 
 /// libc does not have it for each target.
@@ -68,8 +75,12 @@ pub enum Access {
     ReadWrite,
     /// It becomes a hard or symbolic link.
     Link,
+    /// It becomes a directory.
+    MakeDirectory,
+    /// It is renamed.
+    RenameFrom,
     /// It becomes the new name of something.
-    Rename,
+    RenameTo,
 }
 
 /// What one of the processes has done.
@@ -125,15 +136,14 @@ impl Listener {
     /// Waits for a call, passes it to `report`, and lets it run. Returns whether more can come.
     /// Before Linux 6.11, it waits for ever instead.
     #[expect(unsafe_code, reason = "libc has no wrapper")]
-    pub fn next(&self, report: impl Fn(Record)) -> io::Result<bool> {
+    pub fn next(&self, mut report: impl FnMut(Record)) -> io::Result<bool> {
         // SAFETY: it has only integers. The kernel demands zeros.
         let mut call: seccomp_notif = unsafe { std::mem::zeroed() };
         let fd = self.0.as_raw_fd();
         // SAFETY: the kernel writes a value of the type that the request names.
         let received = unsafe { libc::ioctl(fd, libc::SECCOMP_IOCTL_NOTIF_RECV, &raw mut call) };
         let answered = Errno::result(received).and_then(|_| {
-            let hidden = |e| Some(Record::Hidden(format!("its memory cannot be read: {e}")));
-            describe(&call).unwrap_or_else(hidden).into_iter().for_each(&report);
+            describe(&call).into_iter().for_each(&mut report);
             let flags = libc::SECCOMP_USER_NOTIF_FLAG_CONTINUE as u32;
             let answer = seccomp_notif_resp { id: call.id, val: 0, error: 0, flags };
             // SAFETY: the kernel reads a value of the type that the request names.
@@ -171,19 +181,20 @@ fn filter() -> Vec<sock_filter> {
     filter
 }
 
-/// `None` if the call will open nothing, or its process has ended.
-fn describe(call: &seccomp_notif) -> io::Result<Option<Record>> {
+/// Nothing if the call will open no file, or its process has ended.
+fn describe(call: &seccomp_notif) -> Vec<Record> {
+    let number = c_long::from(call.data.nr);
     if call.data.arch != ARCHITECTURE {
-        return Ok(Some(Record::Hidden("it runs a 32-bit program".into())));
+        return vec![Record::Hidden("it runs a 32-bit program".into())];
+    } else if number == libc::SYS_io_uring_setup {
+        return vec![Record::Hidden("it uses io_uring".into())];
     }
-    let Some((_, place, effect)) = CALLS.iter().find(|it| it.0 == c_long::from(call.data.nr))
-    else {
-        return Ok(Some(Record::Hidden("it uses io_uring".into())));
+    let of_path = |(_, place, effect): &(_, _, _)| match path_and_access(call, *place, *effect) {
+        Ok(record) => record,
+        Err(e) if is_bad_argument(&e) => None,
+        Err(e) => Some(Record::Hidden(format!("its memory cannot be read: {e}"))),
     };
-    match path_and_access(call, *place, *effect) {
-        Err(e) if is_bad_argument(&e) => Ok(None),
-        other => other,
-    }
+    CALLS.iter().filter(|it| it.0 == number).filter_map(of_path).collect()
 }
 
 /// Whether an address, a descriptor or the process does not exist.

@@ -185,8 +185,8 @@ impl OutsideData {
         let is_older = |path: &PathBuf| {
             path.metadata().and_then(|it| it.created()).is_ok_and(|at| at < self.created)
         };
-        let WrittenFiles { data, unseen, .. } = self.written_files(pids, helper)?;
-        let older = quoted_paths(&data.into_iter().filter(is_older).collect());
+        let WrittenFiles { data, replaced, unseen, .. } = self.written_files(pids, helper)?;
+        let older = quoted_paths(&data.into_iter().filter(is_older).chain(replaced).collect());
         let older = older.map(|it| format!("has started with {it} from before this run"));
         let lost = self.lost.as_ref().map(|it| {
             format!("lost {it} at a restart, like all files in its `private_tmp` or `image`")
@@ -197,7 +197,7 @@ impl OutsideData {
         let unseen = unseen.filter(|_| !self.adapter.keeps_data_inside()).map(|why| {
             format!(
                 "may have used a file of another node or of an earlier run: raftq could not follow \
-                 all its files ({why}; the pattern `*` lists them all)"
+                 all its files ({why}; `not_data: [\"*\"]` says that it has no data elsewhere)"
             )
         });
         Ok(Observed::Done(older.or(lost).or(mounted).or(unseen)))

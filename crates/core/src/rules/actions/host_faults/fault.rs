@@ -18,6 +18,8 @@ pub struct WrittenFiles {
     pub all: BTreeSet<PathBuf>,
     /// Those on which it may depend.
     pub data: BTreeSet<PathBuf>,
+    /// Those that it has found and used, and that are gone or replaced.
+    pub replaced: BTreeSet<PathBuf>,
     /// Why it may have written others.
     pub unseen: Option<String>,
 }
@@ -34,6 +36,7 @@ impl WrittenFiles {
     pub fn extend(&mut self, other: Self) {
         self.all.extend(other.all);
         self.data.extend(other.data);
+        self.replaced.extend(other.replaced);
         self.unseen = self.unseen.take().or(other.unseen);
     }
 }

@@ -1,0 +1,85 @@
+//! The files that a node has found outside its data directory, used, and then replaced or removed.
+//! An earlier run may have left them, and the age of what is there now does not show that.
+
+use super::changed_paths::{ChangedPaths, is_log};
+use nix::sys::fanotify::MaskFlags as Mask;
+use raftq_common::not_data::is_named_like_log;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+const PATHS_MAX: usize = 100_000;
+
+/// A new file may get the inode of a removed one.
+type Identity = (u64, Option<SystemTime>);
+
+#[derive(Default)]
+pub(super) struct OlderFiles {
+    /// What each was when the node first used it, unless it is known to be gone.
+    used: BTreeMap<PathBuf, Option<Identity>>,
+    /// Those that it has first made in the latest events. The kernel may have merged that with an
+    /// earlier opening.
+    made: BTreeSet<PathBuf>,
+    /// Whether the node has opened a file in a directory that was gone before its path was known.
+    has_lost_path: bool,
+}
+
+impl OlderFiles {
+    /// Call it before `changes` has the event. Merged events have no order, and count in doubt.
+    pub(super) fn note(
+        &mut self,
+        path: &Path,
+        mask: Mask,
+        changes: &ChangedPaths,
+    ) -> io::Result<()> {
+        let is_gone = mask.intersects(Mask::FAN_DELETE | Mask::FAN_MOVE);
+        if let Some(used) = self.used.get_mut(path) {
+            *used = used.filter(|_| !is_gone);
+            return Ok(());
+        }
+        let (is_new, is_made) = (!changes.has_made(path), mask.contains(Mask::FAN_CREATE));
+        if is_new && is_made && is_opened(mask) {
+            self.made.insert(path.into());
+        }
+        let is_used = is_opened(mask)
+            || mask & Mask::FAN_MOVE == Mask::FAN_MOVED_FROM
+            || self.has_lost_path && mask.contains(Mask::FAN_DELETE | Mask::FAN_ONDIR);
+        let is_back = mask.contains(Mask::FAN_DELETE) && self.made.contains(path) && path.exists();
+        if is_new && !is_made && is_used || is_back {
+            self.used.insert(path.into(), identity(path).filter(|_| !is_gone));
+        }
+        if self.used.len() > PATHS_MAX {
+            self.used.clear();
+            return Err(io::Error::other(format!("it has opened over {PATHS_MAX} files")));
+        }
+        Ok(())
+    }
+
+    /// No later event can have been merged with those so far.
+    pub(super) fn end_batch(&mut self) {
+        self.made.clear();
+    }
+
+    /// Takes an event whose directory is gone.
+    pub(super) fn note_without_path(&mut self, mask: Mask) {
+        self.has_lost_path |= is_opened(mask) && !mask.contains(Mask::FAN_CREATE);
+    }
+
+    /// Without the logs that it has rotated.
+    pub(super) fn replaced(&self) -> BTreeSet<PathBuf> {
+        let all = self.used.iter().filter(|(path, was)| was.is_none() || **was != identity(path));
+        let is_log = |path: &Path| is_log(path) || is_named_like_log(path) && !path.exists();
+        let data = all.map(|(path, _)| path).filter(|path| !is_log(path));
+        data.map(|path| path.to_string_lossy().as_ref().into()).collect()
+    }
+}
+
+const fn is_opened(mask: Mask) -> bool {
+    mask.contains(Mask::FAN_OPEN) && !mask.contains(Mask::FAN_ONDIR)
+}
+
+fn identity(path: &Path) -> Option<Identity> {
+    path.symlink_metadata().ok().map(|it| (it.ino(), it.created().ok()))
+}
