@@ -64,6 +64,18 @@ fn a_violation_is_found_kept_and_reduced() {
 }
 
 #[test]
+fn a_node_that_exits_with_a_listed_value_is_a_suspicion() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let adapter = fs::read_to_string(root().join("adapters/embedded/adapter.yaml")).expect("it");
+    let setting = |n| format!("  s{n}: {{ values: [1], args: ['--unknown={{{{ value }}}}'] }}\n");
+    let settings: String = (0..4).map(setting).collect::<Vec<_>>().concat();
+    fs::write(directory.path().join("a.yaml"), format!("{adapter}\nsettings:\n{settings}"))
+        .expect("an adapter");
+    let hunt = "hunt ./a.yaml --moves followers --for 20s -j2 --seed 1 --out h";
+    must_say(directory.path(), hunt, 2, "suspicion: settings");
+}
+
+#[test]
 fn a_bug_of_a_server_that_raftq_does_not_know_is_found_and_explained() {
     let directory = tempfile::tempdir().expect("a directory");
     let at = directory.path();

@@ -289,7 +289,7 @@ impl Hunt {
             if let Some(note) = self.leave_out(space, &plan, &ended) {
                 state.adjust(note, status);
                 last_error = ended.result.as_ref().err().cloned().or(last_error);
-                state.planned.retain(|it| *it != plan);
+                self.record_left_out(&mut state, (&plan, &ended), status)?;
                 if state.count() == 0 {
                     began = now();
                 }

@@ -1,11 +1,15 @@
 //! What looks wrong in a run, without proof. No number of other runs that hold outweighs it.
 
+use crate::plan::Plan;
+use crate::settings;
 use crate::symptom::Symptom;
+use raftq_common::Error;
 use raftq_common::check::CheckName;
 use raftq_common::time::Nanos;
 use raftq_core::rules::table::steps::Wait;
 use raftq_core::wire::protocols::MOST_GENERAL;
 use raftq_experiment::node_states;
+use raftq_harness::cluster::EXITED;
 use raftq_results::directory::SCENARIO;
 use raftq_results::facts::{Fact, NodeState};
 use raftq_results::gap::Missing;
@@ -43,6 +47,15 @@ pub(super) fn without_result(facts: &[TimedFact], lasted: Nanos) -> Option<Sympt
     let limit = overdue_after(phases.nth(1)?.run_ns);
     let before = |at: usize| absent_node(&facts[..at], facts[at].run_ns, limit);
     absent_node(facts, lasted.0, limit).or_else(|| last_kills(facts).find_map(before))
+}
+
+/// The doubt about a node that exits at its first start, with values that its adapter calls legal.
+pub(super) fn exit_with_settings(plan: &Plan, error: &Error) -> Option<Symptom> {
+    let values = Vec::from_iter(settings::labels(&plan.scenario)).join(", ");
+    let exit = error.message.lines().next().filter(|it| it.contains(EXITED))?;
+    let detail = format!("with {values}, {}", exit.split(';').next().unwrap_or(exit));
+    let doubt = Symptom { name: "settings".into(), ..doubt(CheckName::Processes, detail) };
+    (!values.is_empty()).then_some(doubt)
 }
 
 /// The positions of the kills that no phase or start follows, such as those that end a run.

@@ -61,7 +61,7 @@ pub use exits::{Change, ChangedTo, Death, Start};
 pub use expected_exits::Excuse;
 pub use machine::{LocalNode, Machine, NodeAction};
 pub use node::{DiskUse, NodeState};
-pub use panics::Panic;
+pub use panics::{EXITED, Panic};
 pub use place::Topology;
 pub use roles::{OnWire, Roles, View};
 

@@ -12,6 +12,7 @@ use crate::state::{HELD, SUSPECTED, State, TRACED, whole_line};
 use crate::symptom::{is_about_time, violated};
 use crate::{doubts, required_disk, survey, yaml};
 use raftq_common::Error;
+use raftq_control::status::Status;
 use raftq_results::facts::Fact;
 use raftq_results::gap::Missing;
 use raftq_results::outcome::HOLDS;
@@ -47,6 +48,20 @@ impl Counted {
 }
 
 impl Hunt {
+    /// Forgets a run with something that later ones leave out, unless that has ended a node.
+    pub(super) fn record_left_out(
+        &self,
+        state: &mut State,
+        (plan, ended): (&Plan, &Ended),
+        status: &mut Status,
+    ) -> Result<(), Error> {
+        state.planned.retain(|it| it != plan);
+        if ended.result.as_ref().is_err_and(|it| doubts::exit_with_settings(plan, it).is_some()) {
+            status.say(&self.record(state, plan, ended)?);
+        }
+        Ok(())
+    }
+
     /// Takes in the result of a run, and describes it in a line.
     pub(super) fn record(
         &self,
@@ -86,7 +101,8 @@ pub(crate) fn count(state: &mut State, plan: &Plan, ended: &Ended) -> Counted {
     let counted = match &ended.result {
         Err(error) => {
             let facts: Vec<_> = StoredRun::at(&ended.run()).facts().collect();
-            if let Some(doubt) = doubts::without_result(&facts, ended.lasted.into()) {
+            let doubt = doubts::without_result(&facts, ended.lasted.into());
+            if let Some(doubt) = doubt.or_else(|| doubts::exit_with_settings(plan, error)) {
                 let found = ViolatingRun::without_result(doubt, state.count() + 1);
                 add(state, ViolatingRun { seconds: state.seconds, ..found }, false)
             } else {

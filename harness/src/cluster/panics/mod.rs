@@ -28,7 +28,7 @@ use traces::{Kind, Trace};
 pub(super) const NOTE: &str = "--- raftq:";
 
 /// Begins the note about an exit, and ends it if a correct node may exit then.
-pub(super) const EXITED: &str = "exited by itself";
+pub const EXITED: &str = "exited by itself";
 pub(super) const EXCUSED: &str = ", which a fault may excuse";
 
 /// Limits: the bytes that are searched at a time, the number of such parts, and what is shown.
