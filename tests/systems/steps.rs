@@ -105,6 +105,51 @@ rounds: 50\n";
     assert!(events.contains("the steps end here") && !events.contains("round 50"), "{events}");
 }
 
+fn lines(text: &str) -> Vec<Value> {
+    text.lines().map(|line| serde_json::from_str(line).expect("JSON")).collect()
+}
+
+fn history(ran: &Ran) -> Vec<Value> {
+    lines(&fs::read_to_string(ran.out.join("history.jsonl")).expect("a history"))
+}
+
+/// When a step ended that only waits.
+fn end_of(ran: &Ran, step: &str) -> u64 {
+    let event = lines(&ran.events()).into_iter().find(|it| it["rule"] == step);
+    event.and_then(|it| it["run_ns"].as_u64()).expect("an event")
+}
+
+#[test]
+fn clients_only_read_or_only_write_if_a_step_says_so() {
+    for (load, function) in [("reads", "read"), ("writes", "add")] {
+        let steps = format!(
+            "  - {{ load: {load} }}\n  - {{ name: before, for: 500ms }}\n\
+             \x20 - {{ name: during, for: 2s }}\n"
+        );
+        let ran = run(&with_steps(&steps), &[]);
+        assert_eq!(ran.code, Some(0), "{}", ran.said());
+        let changed = end_of(&ran, "before")..end_of(&ran, "during");
+        let mut calls = history(&ran);
+        calls.retain(|it| {
+            it["type"] == "invoke" && changed.contains(&it["t"].as_u64().unwrap_or(0))
+        });
+        assert!(!calls.is_empty() && calls.iter().all(|it| it["f"] == function), "{calls:?}");
+    }
+}
+
+#[test]
+fn a_burst_stays_with_a_leader_that_is_cut_off() {
+    let steps = "  - { until: commit }
+  - { between: [leader, rest], do: hold }
+  - { load: burst, for: 3s }\n";
+    let scenario = with_steps(steps).replace("timeout: 200ms", "timeout: 2s");
+    let ran = run(&scenario.replace("rate: 100", "rate: 20"), &[]);
+    assert_eq!(ran.code, Some(0), "{}", ran.said());
+    // Otherwise each of the six clients could give up twice.
+    let unknown = history(&ran).iter().filter(|it| it["type"] == "info").count();
+    assert!(unknown > 24, "{unknown}");
+}
+
 #[test]
 fn no_client_gets_a_response_while_the_load_is_paused() {
     // Requests that were under way end during the first wait.
@@ -115,13 +160,7 @@ fn no_client_gets_a_response_while_the_load_is_paused() {
   - { end: idle, expect: commit, within: 20s }\n";
     let ran = run(&with_steps(steps), &[]);
     assert_eq!(ran.code, Some(0), "{}", ran.said());
-    let lines = |text: String| -> Vec<Value> {
-        text.lines().map(|line| serde_json::from_str(line).expect("JSON")).collect()
-    };
-    let events = lines(ran.events());
-    let end_of = |step: &str| events.iter().find(|it| it["rule"] == step)?["run_ns"].as_u64();
-    let paused = end_of("before").expect("an event")..end_of("during").expect("an event");
-    let history = lines(fs::read_to_string(ran.out.join("history.jsonl")).expect("a history"));
+    let (paused, history) = (end_of(&ran, "before")..end_of(&ran, "during"), history(&ran));
     let responses = history.iter().filter(|it| it["type"] == "ok" && it["final"] != true);
     let times: Vec<u64> = responses.filter_map(|it| it["t"].as_u64()).collect();
     assert!(!times.iter().any(|t| paused.contains(t)) && times.iter().any(|t| *t > paused.end));

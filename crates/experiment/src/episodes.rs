@@ -10,6 +10,7 @@ use raftq_common::Error;
 use raftq_common::check::CheckName;
 use raftq_common::clock::{now, pause, since};
 use raftq_common::time::Nanos;
+use raftq_core::rules::table::steps::LoadChange;
 use raftq_harness::check::{Budget, Verdict};
 use raftq_harness::clients::{Gate, Sessions, Successes};
 use raftq_harness::cluster::{Cluster, NodeState};
@@ -154,7 +155,7 @@ impl Episodes {
             let began = now();
             self.wait(stop, || steady.limit(self.limit, false), || steady.losses(began, 0))?;
         }
-        let closed = self.compares_replicas.then(|| self.gate.close());
+        let closed = self.compares_replicas.then(|| self.gate.change(LoadChange::Pause));
         self.known().behind_since = Some(now());
         self.await_catching_up(stop)?;
         self.known().behind_since = None;
@@ -257,8 +258,8 @@ impl Judge for Episodes {
         self.lasts.is_some_and(|limit| since(self.epoch) >= limit)
     }
 
-    fn pause_load(&self) -> Box<dyn std::any::Any> {
-        Box::new(self.gate.close())
+    fn change_load(&self, change: LoadChange) -> Box<dyn std::any::Any> {
+        Box::new(self.gate.change(change))
     }
 
     fn compare(&self, stop: &AtomicBool) -> Result<(), String> {

@@ -55,6 +55,7 @@ use raftq_common::{Error, clock};
 use raftq_control::after_rules::Observing;
 use raftq_control::status::Status;
 use raftq_core::rules::Report;
+use raftq_core::rules::table::steps::LoadChange;
 use raftq_datapath::capture::{CaptureWord, Pcap};
 use raftq_fleet::Pace;
 use raftq_fleet::controller::{Fleet, Settings};
@@ -156,10 +157,12 @@ impl Experiment {
         }
         let rehearsal = self.scenario.rehearse(self.protocol())?;
         self.check_clients(&rehearsal.table)?;
-        let pause = rehearsal.table.steps.all.iter().find(|step| step.pauses_load());
+        let mut steps = rehearsal.table.steps.all.iter();
+        let pause =
+            steps.find(|step| step.load_change().is_some_and(|it| it != LoadChange::Writes));
         let is_named = self.scenario.checks.contains(&CheckName::Available);
         if let Some(step) = pause.filter(|_| is_named || self.scenario.progress_within.is_some()) {
-            let why = format!("`{}` pauses the load, which would count as an outage", step.name);
+            let why = format!("`{}` changes the load, which would count as an outage", step.name);
             let help = "leave out the checks `available` and `progress`, and use `expect: commit`";
             return Err(self.scenario.refuse_rule(&why, help));
         }

@@ -53,6 +53,7 @@ pub(super) enum Fault {
     FilePoint,
     LargeValues,
     Bandwidth,
+    Burst,
 }
 
 /// What a fault needs.

@@ -9,6 +9,7 @@ use super::step::{Action, Effect, Event, Nodes, Packets, Step, Wait};
 use super::survivable::{Harm, survives};
 use fastrand::Rng;
 use raftq_common::check::CheckName;
+use raftq_core::rules::table::steps::LoadChange;
 use raftq_core::wire::Kind;
 use std::collections::BTreeSet;
 
@@ -204,7 +205,7 @@ impl<'s> Script<'s> {
     /// come before entries.
     pub(super) fn go_idle(&mut self) {
         if self.allows(Fault::Idle) && self.idle.is_none() {
-            self.idle = Some(self.begin(Step::pause_load()));
+            self.idle = Some(self.begin(Step::on_load(LoadChange::Pause)));
         }
     }
 

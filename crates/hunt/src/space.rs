@@ -62,7 +62,8 @@ impl Space {
             bare[key].take();
         }
         let mut space = Self::new(&adapter, vec![tree, bare], scenario.upgrade_to.is_some());
-        space.faults.retain(|fault| *fault != Fault::Idle || !scenario.limits_outages());
+        let changes_load = |fault: &Fault| matches!(fault, Fault::Idle | Fault::Burst);
+        space.faults.retain(|fault| !changes_load(fault) || !scenario.limits_outages());
         let recovery_ms = space.recovery_ms.max(scenario.recovers_within.0 / 1_000_000);
         Ok(Self { recovery_ms, ..space })
     }
@@ -184,8 +185,8 @@ impl Space {
         let is_possible = |fault: &Fault| match fault {
             _ if fault.ends_process() && stays_down.is_some() => false,
             // A cluster may expel a member that is away for long, its space is limited, and its
-            // own clients may need more than a slow link carries.
-            Fault::LongCut | Fault::LargeValues | Fault::Bandwidth => false,
+            // own clients may need more than a slow link or a burst leaves them.
+            Fault::LongCut | Fault::LargeValues | Fault::Bandwidth | Fault::Burst => false,
             Fault::Pause | Fault::Clock | Fault::Cpu => allows_faults,
             _ if fault.ends_process() => allows_faults && running.can_restart(),
             _ => fault.needs() == Needs::Nothing,

@@ -4,6 +4,7 @@ use super::fault::Fault;
 use super::yaml::millis;
 use raftq_common::file_operations::{FileOperation, FilePoint};
 use raftq_common::host_fault::Operation;
+use raftq_core::rules::table::steps::LoadChange;
 use raftq_core::wire::Kind;
 use serde_json::{Map, Value, json};
 
@@ -100,7 +101,7 @@ pub(super) enum Effect {
     OnFile(Nodes, FileOperation, FileAction),
     /// Holds nodes at each file point except these.
     OnEachPoint(Nodes, Vec<FilePoint>),
-    PauseLoad,
+    ChangeLoad(LoadChange),
 }
 
 /// What a step can wait for.
@@ -376,8 +377,9 @@ impl Step {
         Self::with(Effect::OnEachPoint(nodes, except), Fault::FilePoint).optional()
     }
 
-    pub(super) fn pause_load() -> Self {
-        Self::with(Effect::PauseLoad, Fault::Idle)
+    pub(super) fn on_load(change: LoadChange) -> Self {
+        let fault = if change == LoadChange::Burst { Fault::Burst } else { Fault::Idle };
+        Self::with(Effect::ChangeLoad(change), fault)
     }
 
     /// The same as part of another fault than that of its action.
@@ -407,7 +409,7 @@ impl Step {
         });
         match &self.effect {
             None => {}
-            Some(Effect::PauseLoad) => step["load"] = "pause".into(),
+            Some(Effect::ChangeLoad(change)) => step["load"] = change.word().into(),
             Some(Effect::OnNodes(nodes, action)) => {
                 (step["node"], step["do"]) = (nodes.json(), action.json());
             }

@@ -64,7 +64,7 @@ impl Harm {
         let is_ended = |name: &String| steps.iter().any(|step| step.ends.contains(name));
         let open = steps.iter().filter(|step| step.name.as_ref().is_some_and(|it| !is_ended(it)));
         let effects = open.chain(steps.last()).filter_map(|step| step.effect.as_ref());
-        let effects: Vec<_> = effects.filter(|it| !matches!(it, Effect::PauseLoad)).collect();
+        let effects: Vec<_> = effects.filter(|it| !matches!(it, Effect::ChangeLoad(_))).collect();
         let is_whole = steps.iter().filter_map(|step| step.fault).all(Fault::is_transient);
         // `minority` is half of an even number of nodes.
         let has_rest = is_whole && nodes > 2 && !nodes.is_multiple_of(2);

@@ -53,8 +53,9 @@ pub(super) fn check(table: &Table, hosted: Option<(&Host, Reach)>) -> Result<(),
              victim=NODE",
         ));
     }
-    let needs_clients =
-        |step: &&Step| step.pauses_load() || step.wait.as_ref().is_some_and(Wait::needs_clients);
+    let needs_clients = |step: &&Step| {
+        step.load_change().is_some() || step.wait.as_ref().is_some_and(Wait::needs_clients)
+    };
     let step = table.steps.all.iter().find(needs_clients);
     step.filter(|_| host.and_then(Host::judge).is_none()).map_or(Ok(()), |step| {
         let why = format!("`{}` needs clients, and raftq knows only its own", step.name);

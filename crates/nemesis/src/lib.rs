@@ -31,6 +31,7 @@ use raftq_core::membership::NodeBits;
 use raftq_core::packet::NodeId;
 use raftq_core::rules::Table;
 use raftq_core::rules::host_faults::HostFault;
+use raftq_core::rules::table::steps::LoadChange;
 use std::any::Any;
 use std::sync::Arc;
 
@@ -55,8 +56,8 @@ pub struct Nemesis<'a> {
     leadership: Leadership,
     healer: Option<Box<dyn Healer>>,
     is_healing_stopped: bool,
-    /// The clients wait as long as this exists.
-    load_pause: Option<Box<dyn Any>>,
+    /// The load is changed as long as this exists.
+    load_change: Option<Box<dyn Any>>,
     worker: Option<Box<dyn Jobs>>,
 }
 
@@ -71,7 +72,7 @@ impl<'a> Nemesis<'a> {
             leadership: Leadership::default(),
             healer: None,
             is_healing_stopped: false,
-            load_pause: None,
+            load_change: None,
             worker: None,
         };
         nemesis.admit(table).map(|()| nemesis)
@@ -147,10 +148,10 @@ impl<'a> Nemesis<'a> {
         self.is_healing_stopped = true;
     }
 
-    /// Pauses the clients of an experiment, or lets them go on.
-    pub fn pause_load(&mut self, is_paused: bool) {
-        let judge = self.host().and_then(Host::judge).filter(|_| is_paused);
-        self.load_pause = judge.map(|judge| judge.pause_load());
+    /// Changes what the clients of an experiment send, or lets them go on as usual.
+    pub fn change_load(&mut self, change: Option<LoadChange>) {
+        let judge = self.host().and_then(Host::judge);
+        self.load_change = judge.zip(change).map(|(judge, change)| judge.change_load(change));
     }
 
     /// The rules end. Gives up the healing, and after an interruption all waits of jobs.

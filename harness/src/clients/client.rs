@@ -9,6 +9,7 @@ use crate::history::{Event, Kind};
 use crate::number::to_u32;
 use crate::system::Session;
 use crate::workloads::{Call, Choices, Generator, Outcome};
+use raftq_core::rules::table::steps::LoadChange;
 use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
 use std::thread::park_timeout;
@@ -24,6 +25,10 @@ const BACKOFF_MAX: Duration = Duration::from_secs(1);
 /// How often a client looks whether a pause is over.
 const PAUSED: Duration = Duration::from_millis(5);
 
+/// The calls of each client in a burst, and how long it waits for each.
+const BURST_CALLS: u32 = 32;
+const BURST_TIMEOUT: Duration = Duration::from_millis(20);
+
 /// After this many successes a client of [`Sticky::Half`] tries the next node.
 const SPREAD: u64 = 50;
 
@@ -38,6 +43,8 @@ pub(super) struct Client<'s> {
     successes: u64,
     /// Whether it has tried the node of another client since its last success.
     was_sent: bool,
+    /// The number of the latest burst that it has seen, and its calls that are left of it.
+    burst: (u64, u32),
     session: Option<Box<dyn Session>>,
     tally: Tally,
 }
@@ -57,6 +64,7 @@ impl<'s> Client<'s> {
             node: i % plan.nodes.len().max(1),
             successes: 0,
             was_sent: false,
+            burst: (0, 0),
             session: None,
             tally: Tally::new(),
         }
@@ -73,6 +81,11 @@ impl<'s> Client<'s> {
         while self.wait_until(due) {
             let call = self.generator.call(&mut self.choices);
             let answered = self.one(&call);
+            if self.burst.1 > 0 {
+                self.burst.1 -= 1;
+                due = now();
+                continue;
+            }
             backoff = if plan.backs_off && !answered {
                 (2 * backoff).clamp(REST, BACKOFF_MAX)
             } else {
@@ -94,7 +107,7 @@ impl<'s> Client<'s> {
 
     /// Sleeps until `due` and during a pause, and returns false if the load stops. Stopping wakes
     /// the client: a thousand clients that check periodically would slow down other threads.
-    fn wait_until(&self, due: Duration) -> bool {
+    fn wait_until(&mut self, due: Duration) -> bool {
         loop {
             if self.shared.stop.load(Ordering::Relaxed) {
                 return false;
@@ -102,11 +115,29 @@ impl<'s> Client<'s> {
             let left = due.saturating_sub(now());
             if !left.is_zero() {
                 park_timeout(left);
-            } else if self.shared.plan.gate.is_closed() {
+            } else if !self.follow_gate() {
                 park_timeout(PAUSED);
             } else {
                 return true;
             }
+        }
+    }
+
+    /// Adapts to the change of the load. Returns whether it may make a call.
+    fn follow_gate(&mut self) -> bool {
+        let (change, bursts) = self.shared.plan.gate.current();
+        let observes = self.choices.observes;
+        if change != Some(LoadChange::Burst) || observes {
+            self.burst.1 = 0;
+        } else if self.burst.0 != bursts {
+            self.burst = (bursts, BURST_CALLS);
+        }
+        match change {
+            Some(LoadChange::Pause) => false,
+            _ if observes => true,
+            Some(LoadChange::Reads) => self.choices.restrict(Some(true)),
+            Some(LoadChange::Writes) => self.choices.restrict(Some(false)),
+            Some(LoadChange::Burst) | None => self.choices.restrict(None),
         }
     }
 
@@ -141,7 +172,8 @@ impl<'s> Client<'s> {
         };
         self.record(line.clone());
         let observes = self.choices.observes;
-        let limit = if observes { plan.observers().1 } else { plan.timeout };
+        let usual = if self.burst.1 > 0 { plan.timeout.min(BURST_TIMEOUT) } else { plan.timeout };
+        let limit = if observes { plan.observers().1 } else { usual };
         let outcome = plan.workload.perform(&mut *session, call, limit);
         let end = now();
         self.session = Some(session);
@@ -187,6 +219,7 @@ impl<'s> Client<'s> {
         let serving = plan.serving.load(Ordering::Relaxed);
         self.node = match plan.sticky {
             Sticky::All => self.node,
+            _ if has_timed_out && self.burst.1 > 0 => self.node,
             Sticky::Half if has_timed_out && self.number.is_multiple_of(2) => self.node,
             Sticky::Half if serving != self.node && !self.choices.observes && !self.was_sent => {
                 self.was_sent = true;

@@ -1,46 +1,63 @@
-//! Pauses the clients and the probe. They wait before they stamp an operation, and the pauses are
-//! recorded, so that none counts as a time in which the system did not respond.
+//! Pauses the clients and the probe, or changes what they send. They wait before they stamp an
+//! operation, and the pauses of writes are recorded, so that none counts as a time in which the
+//! system did not respond.
 
 use crate::clock::now;
 use raftq_common::time::Nanos;
+use raftq_core::rules::table::steps::LoadChange;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// No operation begins as long as any [`Closed`] of it exists.
+/// The load is changed as long as any [`Changed`] of it exists.
 #[derive(Clone, Debug, Default)]
 pub struct Gate(Arc<Mutex<State>>);
 
 #[derive(Debug, Default)]
 struct State {
-    holders: usize,
+    changes: Vec<LoadChange>,
+    /// How many bursts have begun.
+    bursts: u64,
     /// At most one for each step of a run.
     pauses: Vec<(Duration, Duration)>,
 }
 
-/// Keeps a gate closed.
+impl State {
+    fn is_closed(&self) -> bool {
+        self.changes.iter().any(|it| it.stops_writes())
+    }
+}
+
+/// Keeps a change in force.
 #[derive(Debug)]
-pub struct Closed(Gate);
+pub struct Changed(Gate, LoadChange);
 
 /// When a gate was closed, in order, in nanoseconds of the run's clock.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Pauses(pub Vec<(u64, u64)>);
 
 impl Gate {
-    /// Closes it until the result is dropped.
+    /// Changes the load until the result is dropped.
     #[must_use]
-    pub fn close(&self) -> Closed {
+    pub fn change(&self, change: LoadChange) -> Changed {
         let mut state = self.state();
-        if state.holders == 0 {
+        if change.stops_writes() && !state.is_closed() {
             state.pauses.push((now(), Duration::MAX));
         }
-        state.holders += 1;
-        Closed(self.clone())
+        state.bursts += u64::from(change == LoadChange::Burst);
+        state.changes.push(change);
+        Changed(self.clone(), change)
     }
 
-    /// Whether operations have to wait.
+    /// The change that applies now, and the number of the latest burst.
+    pub(super) fn current(&self) -> (Option<LoadChange>, u64) {
+        let state = self.state();
+        (state.changes.iter().copied().min(), state.bursts)
+    }
+
+    /// Whether writes have to wait.
     #[must_use]
     pub fn is_closed(&self) -> bool {
-        self.state().holders > 0
+        self.state().is_closed()
     }
 
     pub(super) fn pauses(&self, epoch: Duration) -> Pauses {
@@ -53,11 +70,14 @@ impl Gate {
     }
 }
 
-impl Drop for Closed {
+impl Drop for Changed {
     fn drop(&mut self) {
         let mut state = self.0.state();
-        state.holders -= 1;
-        if let (0, Some((_, to))) = (state.holders, state.pauses.last_mut()) {
+        if let Some(at) = state.changes.iter().position(|it| *it == self.1) {
+            state.changes.swap_remove(at);
+        }
+        let has_opened = self.1.stops_writes() && !state.is_closed();
+        if let Some((_, to)) = state.pauses.last_mut().filter(|_| has_opened) {
             *to = now();
         }
     }
@@ -81,6 +101,21 @@ impl Pauses {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn writes_have_one_pause_while_any_change_stops_them() {
+        let gate = Gate::default();
+        let [burst, reads, pause] =
+            [LoadChange::Burst, LoadChange::Reads, LoadChange::Pause].map(|it| gate.change(it));
+        assert_eq!(gate.current(), (Some(LoadChange::Pause), 1));
+        drop(pause);
+        assert!(gate.is_closed() && gate.current().0 == Some(LoadChange::Reads));
+        drop(reads);
+        let ended = gate.pauses(Duration::ZERO);
+        drop(burst);
+        assert!(ended.0.len() == 1 && gate.pauses(Duration::ZERO) == ended);
+        assert_eq!(gate.current().0, None);
+    }
 
     #[test]
     fn a_period_is_split_at_pauses() {

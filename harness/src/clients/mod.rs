@@ -40,7 +40,7 @@ mod writer;
 pub use barrier::Barrier;
 pub use baseline::{Baseline, FLOOR, Limit, LimitFrom};
 pub use counts::Counts;
-pub use gate::{Closed, Gate, Pauses};
+pub use gate::{Changed, Gate, Pauses};
 pub use layer::{layered, padded};
 pub use load::{Load, Plan, Sessions, Sticky, Stopped};
 pub use probe::{Availability, Probe, Successes};

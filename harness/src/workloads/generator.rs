@@ -90,6 +90,8 @@ pub struct Choices<'l> {
     /// The settings of its load, defaults included.
     pub settings: &'l Settings,
     mix: &'l Mix,
+    /// Whether only reads are chosen now, or only other functions.
+    reads: Option<bool>,
     written: u64,
 }
 
@@ -104,14 +106,26 @@ impl<'l> Choices<'l> {
         client: u64,
     ) -> Self {
         let rng = Rng::with_seed(seed ^ client.wrapping_mul(0x9e37_79b9_7f4a_7c15));
-        Self { client, observes: false, rng, keys, settings, mix, written: 0 }
+        Self { client, observes: false, rng, keys, settings, mix, reads: None, written: 0 }
+    }
+
+    /// Chooses only reads from now on, only other functions, or all. Returns whether it has any.
+    pub(crate) fn restrict(&mut self, reads: Option<bool>) -> bool {
+        self.reads = reads;
+        reads.is_none() || self.allowed().any(|(_, weight)| *weight > 0)
+    }
+
+    fn allowed(&self) -> impl Iterator<Item = &'l (Function, u32)> + use<'l> {
+        let reads = self.reads;
+        let is_read = |f: &Function| matches!(f, Function::Read | Function::List);
+        self.mix.iter().filter(move |(f, _)| reads.is_none_or(|reads| reads == is_read(f)))
     }
 
     /// Chooses a function by the weights, and a key.
     pub fn operation(&mut self) -> (Function, String) {
-        let total: u32 = self.mix.iter().map(|(_, weight)| weight).sum();
+        let total: u32 = self.allowed().map(|(_, weight)| weight).sum();
         let mut left = i64::from(self.rng.u32(0..total.max(1)));
-        let chosen = self.mix.iter().find(|(_, weight)| {
+        let chosen = self.allowed().find(|(_, weight)| {
             left -= i64::from(*weight);
             left < 0
         });
@@ -202,6 +216,21 @@ mod tests {
         let count = |f| calls.iter().filter(|call| call.f == f).count();
         assert_eq!(count(Function::Cas), 0);
         assert!((2850..3150).contains(&count(Function::Read)), "about 3000 reads");
+    }
+
+    #[test]
+    fn a_client_that_may_only_read_changes_nothing_in_any_workload() {
+        for &workload in ALL {
+            let (description, keys) = (workload.description(), keys());
+            let settings = description.settings.iter().map(|it| (it.key, it.default)).collect();
+            let mut choices = Choices::new(description.mix, &keys, &settings, 1, 0);
+            let (mut generator, has_reads) = (workload.generator(), choices.restrict(Some(true)));
+            for Call { f, .. } in
+                (0..200).filter(|_| has_reads).map(|_| generator.call(&mut choices))
+            {
+                assert!(matches!(f, Function::Read | Function::List), "{workload:?}: {f:?}");
+            }
+        }
     }
 
     #[test]

@@ -240,7 +240,9 @@ impl Generator {
             0 | 1 => return "heal".into(),
             2 => parse("{ let: { old: leader } }"),
             3 => json!({ "from": self.pick(&["old", "sender", "receiver"]), "do": "drop" }),
-            4 if is_experiment => parse("{ load: pause }"),
+            4 if is_experiment => {
+                json!({ "load": self.pick(&["pause", "reads", "burst", "writes"]) })
+            }
             5 if is_experiment => parse("{ node: n2, do: transfer, via: n1 }"),
             6 | 7 => json!({}),
             _ => self.effect(is_fault, false),

@@ -18,8 +18,10 @@ impl Controller {
         let (steps, span) = (&self.steps.file.steps.all, (0.0, self.t.as_secs_f64()));
         let declared = |step: &Step| step.required_as.clone().map(Declared::Rule);
         let mut all: Obligations = steps.iter().filter_map(declared).collect();
-        let acting =
-            steps.iter().enumerate().filter(|(_, step)| step.act.is_some() && !step.pauses_load());
+        let acting = steps
+            .iter()
+            .enumerate()
+            .filter(|(_, step)| step.act.is_some() && step.load_change().is_none());
         let seen: Vec<_> = acting.map(|(i, step)| (step, self.has_acted(i, step))).collect();
         let has_none_acted = !seen.is_empty() && seen.iter().all(|(_, seen)| seen.is_err());
         if self.steps.done_at.is_some() && has_none_acted {

@@ -19,7 +19,7 @@ use raftq_core::packet::{LinkId, NodeId};
 use raftq_core::rules::Table;
 use raftq_core::rules::host_faults::HostFault;
 use raftq_core::rules::table::binding::Bound;
-use raftq_core::rules::table::steps::{Act, Bindings, Step, Wait, Who};
+use raftq_core::rules::table::steps::{Act, Bindings, LoadChange, Step, Wait, Who};
 use raftq_core::rules::table::{Event, Fault, NodeBits, ProcessAction, ResolvedSides};
 use raftq_results::event::Happened;
 use raftq_results::gap::Missing;
@@ -207,7 +207,7 @@ impl Controller {
             Ending::Over | Ending::Broken => self.stop_steps("the time of the run is over"),
         }
         self.steps.waiting = None;
-        self.effects.push(Effect::PauseLoad(false));
+        self.effects.push(Effect::ChangeLoad(None));
     }
 
     fn finish_steps(&mut self, file: &Table) {
@@ -270,9 +270,10 @@ impl Controller {
                 let via = via.map(|bits| bits.trailing_zeros() as usize);
                 self.begin_fault(self.steps.faults[*fault], who, nodes, via)
             }
-            Some(Act::PauseLoad) => {
-                self.effects.push(Effect::PauseLoad(true));
-                self.note_step(step, "the clients wait");
+            Some(Act::ChangeLoad(change)) => {
+                let first = self.load_change(&self.file).map_or(*change, |open| open.min(*change));
+                self.effects.push(Effect::ChangeLoad(Some(first)));
+                self.note_step(step, &format!("the clients {}", first.effect()));
                 true
             }
         }
@@ -341,14 +342,21 @@ impl Controller {
                 self.end_where(self.steps.rules[rule], End::Completed, |_| true);
             }
             Some(Act::Fault { fault, .. }) => self.end_fault(self.steps.faults[fault], index),
-            Some(Act::PauseLoad)
-                if !self.steps.open.iter().any(|i| file.steps.all[*i].pauses_load()) =>
-            {
-                self.effects.push(Effect::PauseLoad(false));
-                self.note_step(step, "the clients go on");
+            Some(Act::ChangeLoad(ended)) => {
+                let left = self.load_change(file);
+                if left.is_none_or(|left| ended < left) {
+                    self.effects.push(Effect::ChangeLoad(left));
+                    let effect = left.map_or("go on", LoadChange::effect);
+                    self.note_step(step, &format!("the clients {effect}"));
+                }
             }
-            Some(Act::PauseLoad) | None => {}
+            None => {}
         }
+    }
+
+    /// What the open steps let the clients do.
+    fn load_change(&self, file: &Table) -> Option<LoadChange> {
+        self.steps.open.iter().filter_map(|i| file.steps.all[*i].load_change()).min()
     }
 
     fn end_fault(&mut self, id: RuleId, step: usize) {

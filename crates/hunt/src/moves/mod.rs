@@ -11,6 +11,7 @@
 //! rotation.rs  one minority after the other
 //! members.rs   changes of members
 //! nodes.rs     faults of processes and hosts
+//! requests.rs  changes of the load
 //! openings.rs  the first episodes of a hunt
 //! ```
 
@@ -20,6 +21,7 @@ mod members;
 mod messages;
 mod nodes;
 pub(super) mod openings;
+mod requests;
 mod rotation;
 
 use super::attempts::SNAPSHOT;
@@ -141,6 +143,9 @@ pub(super) fn all() -> Vec<Move> {
         Move::new("slow down a host", 1.0, nodes::slow_host),
         Move::new("hand over", 2.0, nodes::hand_over),
         Move::new(nodes::TO_ABSENT, 0.5, nodes::hand_over_to_absent),
+        Move::new("send a burst to a leader that is cut off", 1.5, requests::burst_at_cut_leader),
+        Move::new("only read", 1.5, requests::only_reads).alone(),
+        Move::new("only write", 0.5, requests::only_writes),
         Move::new("upgrade", 0.5, nodes::upgrade).alone(),
     ];
     all.extend(MessageTarget::all().flat_map(messages::targeting));

@@ -9,7 +9,9 @@ use crate::rules::actions::{Written, WrittenUntil};
 use crate::rules::file::steps::{Awaited, StepEntry};
 use crate::rules::file::{At, Between, NodeSet, Range, RuleEntry, RuleFile};
 use crate::rules::table::Event::DiskHeld;
-use crate::rules::table::steps::{Act, ENDS, ROUND, STEPS_MAX, Sides, Step, Steps, Wait, Who};
+use crate::rules::table::steps::{
+    Act, ENDS, LoadChange, ROUND, STEPS_MAX, Sides, Step, Steps, Wait, Who,
+};
 use crate::rules::table::{Action, Fault, ProcessAction, Rule, Window};
 use crate::rules::values::shared_data::Collected;
 use crate::yaml::diagnostic::{Diagnostic, Sink, Span, nearest, quote};
@@ -164,17 +166,24 @@ impl<'c, 's, 'l> Compiler<'c, 's, 'l> {
             sink.push(wrong.rule(name.as_str()).help("write one duration"));
         }
         let wait = entry.until.as_ref().and_then(|until| self.wait(until, &name, sink));
-        let is_paused =
-            entry.pauses_load || self.open.iter().any(|i| self.steps.all[*i].pauses_load());
-        if wait == Some(Wait::Compared) && !is_paused {
+        let open = self.open.iter().filter_map(|i| self.steps.all[*i].load_change());
+        let load = open.chain(entry.load).min();
+        if wait == Some(Wait::Compared) && load != Some(LoadChange::Pause) {
             let wrong = Diagnostic::error("nodes cannot be compared while the clients write");
             let help = "put the step `{ load: pause }` before it";
             sink.push(wrong.at(entry.rule.span).rule(name.as_str()).help(help));
         }
         let is_for_disk = matches!(wait, Some(Wait::Event(_, DiskHeld)));
-        if is_paused && !is_for_disk && wait.as_ref().is_some_and(Wait::needs_clients) {
-            let wrong = Diagnostic::error("this step waits for a client while the load is paused");
-            let help = "`end` the step that has `load: pause` first";
+        if let Some(load) = load.filter(|it| it.stops_writes())
+            && !is_for_disk
+            && wait.as_ref().is_some_and(Wait::needs_clients)
+        {
+            let wrong = Diagnostic::error(if load == LoadChange::Pause {
+                "this step waits for a client while the load is paused"
+            } else {
+                "this step waits for a client while the writes are paused"
+            });
+            let help = format!("`end` the step that has `load: {}` first", load.word());
             sink.push(wrong.at(entry.rule.span).rule(name.as_str()).help(help));
         }
         let within = entry.within.map(|at| at.value).or(lasts.map(|at| at.value.low));
@@ -264,8 +273,8 @@ impl<'c, 's, 'l> Compiler<'c, 's, 'l> {
     }
 
     fn act(&mut self, step: &StepEntry, name: &str, sink: &mut Sink) -> Option<Act> {
-        if step.pauses_load {
-            return Some(Act::PauseLoad);
+        if let Some(change) = step.load {
+            return Some(Act::ChangeLoad(change));
         }
         let entry = &step.rule;
         let action = entry.r#do.first()?;

@@ -5,7 +5,7 @@ use super::{At, Named, NodeSet, RuleEntry};
 use crate::rules::actions::Actions;
 use crate::rules::conditions::{self, Where};
 use crate::rules::table::Event;
-use crate::rules::table::steps::STEPS_MAX;
+use crate::rules::table::steps::{LoadChange, STEPS_MAX};
 use crate::rules::values::schema_forms::forms;
 use crate::time::Nanos;
 use crate::yaml::diagnostic::Diagnostic;
@@ -28,7 +28,6 @@ const HEAL: &str = "heal";
 const COMMIT: &str = "commit";
 const DONE: &str = "done";
 const COMPARED: &str = "compared";
-const PAUSE: &str = "pause";
 
 /// One step.
 #[derive(Clone, Debug)]
@@ -38,7 +37,7 @@ pub(in crate::rules) struct StepEntry {
     pub(in crate::rules) end: Vec<At<String>>,
     pub(in crate::rules) names: Named<NodeSet>,
     pub(in crate::rules) via: Option<NodeSet>,
-    pub(in crate::rules) pauses_load: bool,
+    pub(in crate::rules) load: Option<LoadChange>,
     pub(in crate::rules) until: Option<At<Awaited>>,
     pub(in crate::rules) within: Option<At<Nanos>>,
 }
@@ -80,7 +79,7 @@ fn step(reader: &mut Reader<'_>, node: &Node, number: usize) -> Option<StepEntry
         end: Vec::new(),
         names: Vec::new(),
         via: None,
-        pauses_load: false,
+        load: None,
         until: None,
         within: None,
     };
@@ -99,8 +98,8 @@ fn step(reader: &mut Reader<'_>, node: &Node, number: usize) -> Option<StepEntry
         reader.field(&object, "end", |r, it| r.one_or_list(it, Reader::text)).unwrap_or_default();
     entry.names = reader.field(&object, "let", names).unwrap_or_default();
     entry.via = reader.field(&object, "via", Reader::node_set);
-    entry.pauses_load =
-        reader.field(&object, "load", |r, it| r.one_of(it, [(PAUSE, ())])).is_some();
+    let changes = LoadChange::ALL.map(|change| (change.word(), change));
+    entry.load = reader.field(&object, "load", |r, it| r.one_of(it, changes)).map(|at| at.value);
     entry.within = reader.field(&object, "within", Reader::duration);
     let expected = reader.field(&object, "expect", |r, it| r.one_of(it, [(COMMIT, ())]));
     let expected = expected.map(|at| At { value: Awaited::ExpectedCommit, span: at.span });
@@ -139,7 +138,7 @@ fn combinations(reader: &mut Reader<'_>, object: &Object<'_>, node: &Node) {
     refuse(
         object.key("load").filter(|_| acts),
         "a step does one thing",
-        "pause the load in a step of its own, without `until` or `for`",
+        "change the load in a step of its own, without `until` or `for`",
     );
     refuse(
         object.key("for").filter(|_| waits),
@@ -249,7 +248,10 @@ forms!(StepEntry, "Step", |generator| {
                                 steps.",
                 "allOf": [generator.subschema_for::<Actions>()],
             },
-            "load": { "description": "The clients send no request.", "const": PAUSE },
+            "load": {
+                "description": "The clients send no request, only reads, a burst, or only writes.",
+                "enum": LoadChange::ALL.map(LoadChange::word),
+            },
             "until": {
                 "description": "What ends the step, and with it its rule or fault.",
                 "anyOf": [

@@ -1,7 +1,7 @@
 //! The steps of a table as text.
 
 use super::matrix::{conditions, deeds, open_set};
-use crate::rules::table::steps::{Act, Sides, Step, Wait, Who};
+use crate::rules::table::steps::{Act, LoadChange, Sides, Step, Wait, Who};
 use crate::rules::table::{OpenSet, Table};
 use crate::rules::values::scalar::show;
 use std::fmt::Write as _;
@@ -41,7 +41,8 @@ pub(super) fn describe(table: &Table, step: &Step) -> String {
             let via = via.as_ref().map_or(String::new(), |via| format!(" via {}", who(table, via)));
             format!("{} {}{via}", table.faults[*fault].does(), who(table, nodes))
         }
-        Act::PauseLoad => "pause the load".into(),
+        Act::ChangeLoad(LoadChange::Pause) => "pause the load".into(),
+        Act::ChangeLoad(change) => format!("let the clients {}", change.effect()),
     }));
     let limit = step.within.map(show);
     let until = |what: &str| {

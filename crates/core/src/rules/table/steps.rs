@@ -73,8 +73,54 @@ pub enum Act {
         /// The node that is asked for it, once.
         via: Option<Who>,
     },
-    /// Keeps the clients from sending requests.
-    PauseLoad,
+    /// Changes what the clients send.
+    ChangeLoad(LoadChange),
+}
+
+/// What the clients do instead of their usual requests. Of several, the first applies.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum LoadChange {
+    /// They send nothing.
+    Pause,
+    /// They only read.
+    Reads,
+    /// They send many requests, and hardly wait for the responses.
+    Burst,
+    /// They do not read.
+    Writes,
+}
+
+impl LoadChange {
+    /// All of them.
+    pub const ALL: [Self; 4] = [Self::Pause, Self::Reads, Self::Burst, Self::Writes];
+
+    /// The value of `load` in a step.
+    #[must_use]
+    pub const fn word(self) -> &'static str {
+        match self {
+            Self::Pause => "pause",
+            Self::Reads => "reads",
+            Self::Burst => "burst",
+            Self::Writes => "writes",
+        }
+    }
+
+    /// What the clients do, as it continues "the clients".
+    #[must_use]
+    pub const fn effect(self) -> &'static str {
+        match self {
+            Self::Pause => "wait",
+            Self::Reads => "only read",
+            Self::Burst => "send a burst",
+            Self::Writes => "only write",
+        }
+    }
+
+    /// Whether nothing is written meanwhile, not even by the probe.
+    #[must_use]
+    pub const fn stops_writes(self) -> bool {
+        matches!(self, Self::Pause | Self::Reads)
+    }
 }
 
 /// What a step waits for.
@@ -186,10 +232,10 @@ impl Wait {
 }
 
 impl Step {
-    /// Whether it keeps the clients from sending requests.
+    /// How it changes the load, if it does.
     #[must_use]
-    pub fn pauses_load(&self) -> bool {
-        self.act == Some(Act::PauseLoad)
+    pub const fn load_change(&self) -> Option<LoadChange> {
+        if let Some(Act::ChangeLoad(change)) = self.act { Some(change) } else { None }
     }
 
     /// All sets of nodes that it names.
@@ -198,7 +244,7 @@ impl Step {
         match &mut self.act {
             Some(Act::Rule(_, sides)) => all.extend([&mut sides.from, &mut sides.to]),
             Some(Act::Fault { nodes, via, .. }) => all.extend(via.iter_mut().chain([nodes])),
-            Some(Act::PauseLoad) | None => {}
+            Some(Act::ChangeLoad(_)) | None => {}
         }
         if let Some(Wait::Packet(_, sides)) = &mut self.wait {
             all.extend([&mut sides.from, &mut sides.to]);
