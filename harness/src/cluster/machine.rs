@@ -12,7 +12,7 @@ use crate::process_tree::ProcessTree;
 use crate::removal::remove_directory;
 use nix::sys::signal::Signal;
 use raftq_common::process::Stat;
-use raftq_core::rules::host_faults::{Activation, HostFault, Observed, Request, WrittenFiles};
+use raftq_core::rules::host_faults::{Activation, HostFault, Observed, Request};
 use serde::{Deserialize, Serialize};
 use std::fmt::Debug;
 use std::fs;
@@ -56,6 +56,8 @@ pub enum NodeAction {
     /// A miss if it may have had data outside its data directory at a wipe. The remark says why
     /// files there may explain a violation. Either text continues the node's name.
     ReportOtherFiles,
+    /// The response has the files outside its data directory that it has used.
+    ListOtherFiles,
 }
 
 /// Runs the processes of one node.
@@ -74,10 +76,6 @@ pub trait Machine: Debug + Send {
     /// Its processes, if it runs on this host.
     fn pids(&self) -> Vec<u32> {
         Vec::new()
-    }
-    /// What it has written outside its data directory, if it runs on this host.
-    fn written_files(&mut self) -> Result<WrittenFiles> {
-        Ok(WrittenFiles::default())
     }
     /// Becomes readable when the node ends, if it runs on this host.
     fn pidfd(&self) -> Option<&OwnedFd> {
@@ -336,6 +334,10 @@ impl Machine for LocalNode {
             NodeAction::End(rule) => return self.ask(&Request::End(rule.clone())),
             NodeAction::Sync if self.is_formatted => return self.ask(&Request::Sync),
             NodeAction::BeginLoad => self.outside.begin_load(&self.pids(), self.helper.as_mut())?,
+            NodeAction::ListOtherFiles => {
+                let files = self.outside.written_files(&self.pids(), self.helper.as_mut());
+                return files.map(Observed::Files);
+            }
             NodeAction::ReportOtherFiles => {
                 return self.outside.report(&self.pids(), self.helper.as_mut());
             }
@@ -359,10 +361,6 @@ impl Machine for LocalNode {
 
     fn pids(&self) -> Vec<u32> {
         self.family.as_ref().map(ProcessTree::pids).unwrap_or_default()
-    }
-
-    fn written_files(&mut self) -> Result<WrittenFiles> {
-        self.outside.written_files(&self.pids(), self.helper.as_mut())
     }
 
     fn pidfd(&self) -> Option<&OwnedFd> {

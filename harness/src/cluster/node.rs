@@ -13,7 +13,7 @@ use crate::text::on_terminal;
 use crate::{Error, Result};
 use raftq_common::disk_report::DiskReport;
 use raftq_common::host_fault::Script;
-use raftq_core::rules::host_faults::{Activation, HostFault, Observed, WrittenFiles};
+use raftq_core::rules::host_faults::{Activation, HostFault, Observed};
 use std::fs::OpenOptions;
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -78,11 +78,6 @@ impl Node {
     /// Its processes, if it runs on this host.
     pub(super) fn pids(&self) -> Vec<u32> {
         self.machine.pids()
-    }
-
-    /// See [`Machine::written_files`].
-    pub(super) fn written_files(&mut self) -> Result<WrittenFiles> {
-        self.machine.written_files()
     }
 
     pub(super) fn new(

@@ -155,6 +155,28 @@ fn a_file_of_an_earlier_run_may_explain_a_violation_whatever_becomes_of_it() {
 }
 
 #[test]
+fn a_file_that_a_node_only_reads_counts_if_the_others_do_not_have_its_like() {
+    let crash = [json!({ "node": "any", "do": "crash", "for": "100ms" })];
+    let cases = [
+        ("n2.snap", "true", 2, Privileges::Root),
+        ("n2.snap", "true", 2, Privileges::UserNamespace),
+        ("snap-2", "[ $1 = n2 ] || echo 1 >$d/snap-1", 2, Privileges::Root),
+        ("n1.conf n2.conf", "true", 1, Privileges::UserNamespace),
+    ];
+    for (given, write, code, privileges) in cases {
+        let directory = Scratch::new("rqunit").expect("a directory");
+        for name in given.split(' ') {
+            fs::write(directory.path().join(name), "0").expect("it is written");
+        }
+        let read = "cat $d/$1.snap $d/snap-${1#n} $d/$1.conf";
+        let script = format!("rm -rf $0/wal; d={}; {read}; {write}", directory.path().display());
+        let ran = privileges.run(&directory, &[("before", shell(&script))], 2, &crash);
+        assert_eq!(ran.code, Some(code), "{given}: {}", ran.said());
+        assert_eq!(ran.said().contains("n2 has read"), code == 2, "{given}: {}", ran.said());
+    }
+}
+
+#[test]
 fn files_that_cannot_be_seen_make_only_a_violation_undecided() {
     let crash = [json!({ "node": "n1", "do": "crash", "for": "100ms" })];
     let io_uring = "python3 -B -c 'import ctypes; ctypes.CDLL(None).syscall(425, 0, 0)'";

@@ -185,6 +185,7 @@ impl Allowed {
             NodeAction::Wipe
             | NodeAction::Sync
             | NodeAction::BeginLoad
+            | NodeAction::ListOtherFiles
             | NodeAction::ReportOtherFiles
             | NodeAction::ReportDiskUse => {
                 return self.program();

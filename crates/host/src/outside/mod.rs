@@ -5,7 +5,7 @@
 //! watcher.rs       collects the events
 //! changed_paths.rs the paths that the node has touched, and which of them count (path_state.rs)
 //! logs.rs          notices that it reads a log after a loss or a restart
-//! older_files.rs   the files of earlier runs that it has replaced
+//! older_files.rs   the files that it has found, and used
 //! processes.rs     separates its events from those of other programs
 //! mounts.rs        chooses one of these for each mount:
 //!   file_systems.rs, directories.rs, mount_marks.rs

@@ -1,14 +1,17 @@
-//! The files that a node has found outside its data directory, used, and then replaced or removed.
-//! An earlier run may have left them, and the age of what is there now does not show that.
+//! The files that a node has found outside its data directory, and used. An earlier run may have
+//! left them. Once the node has replaced one, the age of what is there does not show that.
 
 use super::changed_paths::{ChangedPaths, is_log};
 use nix::sys::fanotify::MaskFlags as Mask;
 use raftq_common::not_data::is_named_like_log;
+use raftq_core::rules::host_faults::WrittenFiles;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
+
+const OF_SYSTEM: [&str; 6] = ["/bin", "/etc", "/lib", "/lib64", "/usr/lib", "/usr/share"];
 
 const PATHS_MAX: usize = 100_000;
 
@@ -67,12 +70,19 @@ impl OlderFiles {
         self.has_lost_path |= is_opened(mask) && !mask.contains(Mask::FAN_CREATE);
     }
 
-    /// Without the logs that it has rotated.
-    pub(super) fn replaced(&self) -> BTreeSet<PathBuf> {
-        let all = self.used.iter().filter(|(path, was)| was.is_none() || **was != identity(path));
+    /// Adds them to a report, without logs.
+    pub(super) fn add_to(&self, mut files: WrittenFiles) -> WrittenFiles {
         let is_log = |path: &Path| is_log(path) || is_named_like_log(path) && !path.exists();
-        let data = all.map(|(path, _)| path).filter(|path| !is_log(path));
-        data.map(|path| path.to_string_lossy().as_ref().into()).collect()
+        for (path, was) in self.used.iter().filter(|(path, _)| !is_log(path)) {
+            // JSON has only paths that are text.
+            let text = PathBuf::from(path.to_string_lossy().as_ref());
+            if was.is_none() || *was != identity(path) {
+                files.replaced.insert(text);
+            } else if !OF_SYSTEM.iter().any(|it| path.starts_with(it)) {
+                files.found.insert(text);
+            }
+        }
+        files
     }
 }
 

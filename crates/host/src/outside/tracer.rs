@@ -91,8 +91,8 @@ impl Tracer {
     pub(crate) fn written_files(&self) -> WrittenFiles {
         submit(&self.jobs, None, Duration::MAX);
         let files = lock(&self.files);
-        let (replaced, unseen) = (files.older.replaced(), files.unseen.clone());
-        WrittenFiles { replaced, unseen, ..files.changes.written_files(&files.read_logs) }
+        let written = files.changes.written_files(&files.read_logs);
+        files.older.add_to(WrittenFiles { unseen: files.unseen.clone(), ..written })
     }
 }
 

@@ -97,7 +97,7 @@ impl Watcher {
         let unseen = self.unseen.clone().or_else(|| self.mounts.doubt(true));
         let files = self.changes.written_files(&self.earlier_logs.read);
         let unseen = unseen.or_else(|| self.doubt.clone());
-        WrittenFiles { replaced: self.older.replaced(), unseen, ..files }
+        self.older.add_to(WrittenFiles { unseen, ..files })
     }
 
     /// After an error, a change or a read may have gone unnoticed.

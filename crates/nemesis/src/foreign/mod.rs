@@ -233,6 +233,7 @@ impl Foreign {
             | NodeAction::Wipe
             | NodeAction::Sync
             | NodeAction::BeginLoad
+            | NodeAction::ListOtherFiles
             | NodeAction::ReportOtherFiles
             | NodeAction::ReportDiskUse => Err("raftq did not start it".into()),
             NodeAction::Pause => {

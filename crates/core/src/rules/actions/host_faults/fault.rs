@@ -18,6 +18,8 @@ pub struct WrittenFiles {
     pub all: BTreeSet<PathBuf>,
     /// Those on which it may depend.
     pub data: BTreeSet<PathBuf>,
+    /// Those that it has found and opened, without the files of the system.
+    pub found: BTreeSet<PathBuf>,
     /// Those that it has found and used, and that are gone or replaced.
     pub replaced: BTreeSet<PathBuf>,
     /// Why it may have written others.
@@ -36,6 +38,7 @@ impl WrittenFiles {
     pub fn extend(&mut self, other: Self) {
         self.all.extend(other.all);
         self.data.extend(other.data);
+        self.found.extend(other.found);
         self.replaced.extend(other.replaced);
         self.unseen = self.unseen.take().or(other.unseen);
     }
