@@ -225,10 +225,12 @@ mod tests {
             let settings = description.settings.iter().map(|it| (it.key, it.default)).collect();
             let mut choices = Choices::new(description.mix, &keys, &settings, 1, 0);
             let (mut generator, has_reads) = (workload.generator(), choices.restrict(Some(true)));
-            for Call { f, .. } in
+            for Call { f, value, .. } in
                 (0..200).filter(|_| has_reads).map(|_| generator.call(&mut choices))
             {
-                assert!(matches!(f, Function::Read | Function::List), "{workload:?}: {f:?}");
+                let is_read_only = |all: &Vec<Value>| all.iter().all(|part| part[0] == "read");
+                let is_read = matches!(f, Function::Read | Function::List);
+                assert!(is_read || value.as_array().is_some_and(is_read_only), "{f:?} {value}");
             }
         }
     }
