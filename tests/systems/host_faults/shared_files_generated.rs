@@ -115,7 +115,7 @@ fn a_file_that_nodes_share_may_explain_a_violation() {
 }
 
 /// What a node does with the file `$d/f`, and whether it then depends on one of an earlier run.
-const REUSES: [(&str, bool); 9] = [
+const REUSES: [(&str, bool); 11] = [
     ("echo 1 >>$d/f", true),
     ("cat $d/f; echo 1 >$d/new; mv $d/new $d/f", true),
     ("read x <$d/f; rm $d/f; echo 1 >$d/f", true),
@@ -123,6 +123,8 @@ const REUSES: [(&str, bool); 9] = [
     ("cp $d/f $0; rm -r $d; mkdir $d", true),
     ("cat $d/f; sleep 0.3; mv $d $d.$$; rm -r $d.$$; mkdir $d; echo 1 >$d/f", true),
     ("cat $d/f", false),
+    ("python3 -Bc 'import tempfile; tempfile.TemporaryFile()'", false),
+    ("t=$(mktemp -d); echo 1 >$t/f; cat $t/f; sleep 0.2; cat $t/f; rm -r $t", false),
     ("rm -r $d; mkdir $d; echo 1 >$d/f; cat $d/f", false),
     ("echo 1 >$d/new; mv $d/new $d/f; cat $d/f", false),
 ];

@@ -50,7 +50,7 @@ impl OlderFiles {
             || mask & Mask::FAN_MOVE == Mask::FAN_MOVED_FROM
             || self.has_lost_path && mask.contains(Mask::FAN_DELETE | Mask::FAN_ONDIR);
         let is_back = mask.contains(Mask::FAN_DELETE) && self.made.contains(path) && path.exists();
-        if is_new && !is_made && is_used || is_back {
+        if is_new && !is_made && is_used && !has_no_name(path) || is_back {
             self.used.insert(path.into(), identity(path).filter(|_| !is_gone));
         }
         if self.used.len() > PATHS_MAX {
@@ -76,9 +76,11 @@ impl OlderFiles {
         for (path, was) in self.used.iter().filter(|(path, _)| !is_log(path)) {
             // JSON has only paths that are text.
             let text = PathBuf::from(path.to_string_lossy().as_ref());
-            if was.is_none() || *was != identity(path) {
+            // The host replaces some of its own files at any time.
+            let is_of_system = OF_SYSTEM.iter().any(|it| path.starts_with(it));
+            if was.is_none() || *was != identity(path) && !is_of_system {
                 files.replaced.insert(text);
-            } else if !OF_SYSTEM.iter().any(|it| path.starts_with(it)) {
+            } else if !is_of_system {
                 files.found.insert(text);
             }
         }
@@ -88,6 +90,12 @@ impl OlderFiles {
 
 const fn is_opened(mask: Mask) -> bool {
     mask.contains(Mask::FAN_OPEN) && !mask.contains(Mask::FAN_ONDIR)
+}
+
+/// The kernel calls a file of `O_TMPFILE` by its inode, as in `#1234`.
+fn has_no_name(path: &Path) -> bool {
+    let name = path.file_name().and_then(|it| it.to_str()?.strip_prefix('#'));
+    name.is_some_and(|it| it.parse::<u64>().is_ok())
 }
 
 fn identity(path: &Path) -> Option<Identity> {
