@@ -94,7 +94,7 @@ pub enum Record {
     Hidden(String),
 }
 
-/// As long as it exists, somebody has to call `next`. Afterwards the calls fail.
+/// The calls wait for `next` as long as it exists. Afterwards they fail.
 pub struct Listener(OwnedFd);
 
 impl Listener {
