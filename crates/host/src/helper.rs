@@ -4,12 +4,14 @@ use crate::clock::Clocks;
 use crate::command::Commands;
 use crate::disk::Disk;
 use crate::exposure::Exposure;
-use crate::outside::{DataOutside, Tracer};
+use crate::outside::{DataOutside, Tracer, left_files};
 use crate::pressure::Pressure;
+use raftq_common::clock::{now_ns, since_1970};
 use raftq_common::error::{Context, Error, Result};
 use raftq_common::host_fault::{Damage, IoFault, Script, Skew};
+use raftq_common::time::Nanos;
 use raftq_core::rules::host_faults::{
-    Activation, HostFault, Limit, Needs, NodeHost, Observed, Remark, Request,
+    Activation, HostFault, Limit, Needs, NodeHost, Observed, Remark, Request, WrittenFiles,
 };
 use raftq_kernel::family::Family;
 use std::collections::BTreeMap;
@@ -30,6 +32,8 @@ pub(crate) struct Helper {
     has_lost_power: bool,
     outside: Option<DataOutside>,
     tracer: Option<Tracer>,
+    /// Since 1970.
+    created: Nanos,
 }
 
 impl Helper {
@@ -46,6 +50,7 @@ impl Helper {
             has_lost_power: false,
             outside: None,
             tracer: None,
+            created: since_1970() + now_ns(),
         }
     }
 
@@ -88,11 +93,7 @@ impl Helper {
                 let unwatched = self.outside.as_ref().and_then(DataOutside::unwatched);
                 return Ok(self.unless_outside(Observed::Done(unwatched)));
             }
-            Request::ReportFiles => {
-                let watched = || self.outside.as_ref().map(DataOutside::written_files);
-                let files = self.tracer.as_ref().map(Tracer::written_files).or_else(watched);
-                return Ok(Observed::Files(files.unwrap_or_default()));
-            }
+            Request::ReportFiles => return Ok(Observed::Files(self.written_files())),
             Request::ReportDiskUse => {
                 let used = self.disk()?.report_use();
                 let has_lost_power = std::mem::take(&mut self.has_lost_power);
@@ -104,6 +105,11 @@ impl Helper {
             }
         }
         Ok(Observed::DONE)
+    }
+
+    fn written_files(&self) -> WrittenFiles {
+        let watched = || self.outside.as_ref().map(DataOutside::written_files);
+        self.tracer.as_ref().map(Tracer::written_files).or_else(watched).unwrap_or_default()
     }
 
     fn adopt(&mut self, processes: Vec<u32>) -> Result<()> {
@@ -257,5 +263,6 @@ impl Drop for Helper {
                 log::warn!("`{rule}` was not undone: {e}");
             }
         }
+        self.written_files().data.iter().for_each(|path| left_files::mark(path, self.created));
     }
 }

@@ -236,7 +236,7 @@ impl LocalNode {
         self.outside.search_mounts(&self.pids());
         // A process that was exiting at that moment keeps its own status.
         let own = self.end_processes()?.filter(|it| it.signal() != Some(Signal::SIGKILL as i32));
-        self.exit = self.exit.take().or(own.map(|status| status.to_string()));
+        self.note_own_exit(own);
         Ok(())
     }
 
@@ -251,9 +251,17 @@ impl LocalNode {
         let is_asked =
             |it: &ExitStatus| it.success() || it.signal() == Some(Signal::SIGTERM as i32);
         let own = self.end_processes()?.filter(|it| was_exiting && in_time && !is_asked(it));
-        self.exit = self.exit.take().or(own.map(|status| status.to_string()));
+        self.note_own_exit(own);
         Ok((!in_time)
             .then(|| format!("it was still running {STOP_MAX:?} after SIGTERM, and was killed")))
+    }
+
+    /// Takes the status of a node that was ending by itself when raftq ended it.
+    fn note_own_exit(&mut self, own: Option<ExitStatus>) {
+        if let Some(status) = own {
+            self.outside.note_exit(status);
+            self.exit.get_or_insert_with(|| status.to_string());
+        }
     }
 
     /// Call it before the data is removed.
@@ -352,6 +360,7 @@ impl Machine for LocalNode {
     fn ended(&mut self) -> Option<String> {
         if self.exit.is_none() {
             let status = self.family.as_mut()?.ended()?;
+            self.outside.note_exit(status);
             self.outside.release();
             self.exit =
                 Some(self.release().map_or(status.to_string(), |it| format!("{status}, {it}")));

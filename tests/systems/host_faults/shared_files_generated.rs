@@ -179,6 +179,41 @@ fn a_file_that_a_node_only_reads_counts_if_the_others_do_not_have_its_like() {
 }
 
 #[test]
+fn a_file_that_an_earlier_run_has_left_counts_until_the_user_changes_it() {
+    let crash = [json!({ "node": "n1", "do": "crash", "for": "100ms" })];
+    let writes = ["echo 1 >$d/f", "mkdir $d.new; echo 1 >$d.new/f; mv -T $d.new $d"];
+    for (write, privileges) in writes.into_iter().zip([Privileges::Root, Privileges::UserNamespace])
+    {
+        let directory = Scratch::new("rqunit").expect("a directory");
+        let old = directory.path().join("old");
+        fs::create_dir(&old).expect("it is made");
+        let script = format!("rm -rf $0/wal; d={}; cat $d/f || {{ {write}; }}", old.display());
+        let run = |code| {
+            let ran = privileges.run(&directory, &[("before", shell(&script))], 1, &crash);
+            assert_eq!(ran.code, Some(code), "{write}: {}", ran.said());
+            assert_eq!(ran.said().contains("old/f` from before this run"), code == 2);
+        };
+        run(1);
+        run(2);
+        fs::write(old.join("f"), "2\n").expect("it is written");
+        run(1);
+    }
+}
+
+#[test]
+fn a_traced_node_that_exits_is_accused_unless_a_failed_call_may_have_made_it_crash() {
+    let crash = [json!({ "node": "n1", "do": "crash", "for": "100ms" })];
+    let (root, traced) = (Privileges::Root, Privileges::UserNamespace);
+    for (signal, privileges, code) in [("ILL", traced, 2), ("ILL", root, 1), ("ABRT", traced, 1)] {
+        let directory = Scratch::new("rqunit").expect("a directory");
+        let before = shell(&format!("[ ! -e $0/wal ] || kill -{signal} $PPID"));
+        let ran = privileges.run(&directory, &[("before", before)], 1, &crash);
+        assert_eq!(ran.code, Some(code), "{signal}: {}", ran.said());
+        assert_eq!(ran.said().contains("may have got SIGILL"), code == 2, "{}", ran.said());
+    }
+}
+
+#[test]
 fn files_that_cannot_be_seen_make_only_a_violation_undecided() {
     let crash = [json!({ "node": "n1", "do": "crash", "for": "100ms" })];
     let io_uring = "python3 -B -c 'import ctypes; ctypes.CDLL(None).syscall(425, 0, 0)'";

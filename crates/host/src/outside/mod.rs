@@ -6,6 +6,7 @@
 //! changed_paths.rs the paths that the node has touched, and which of them count (path_state.rs)
 //! logs.rs          notices that it reads a log after a loss or a restart
 //! older_files.rs   the files that it has found, and used
+//! left_files.rs    marks those that it leaves, for later runs
 //! processes.rs     separates its events from those of other programs
 //! mounts.rs        chooses one of these for each mount:
 //!   file_systems.rs, directories.rs, mount_marks.rs
@@ -15,6 +16,7 @@
 mod changed_paths;
 mod directories;
 mod file_systems;
+pub(crate) mod left_files;
 mod logs;
 mod mount_marks;
 mod mounts;

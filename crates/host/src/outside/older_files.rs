@@ -2,6 +2,7 @@
 //! left them. Once the node has replaced one, the age of what is there does not show that.
 
 use super::changed_paths::{ChangedPaths, is_log};
+use super::left_files::is_marked;
 use nix::sys::fanotify::MaskFlags as Mask;
 use raftq_common::not_data::is_named_like_log;
 use raftq_core::rules::host_faults::WrittenFiles;
@@ -78,8 +79,8 @@ impl OlderFiles {
             let text = PathBuf::from(path.to_string_lossy().as_ref());
             // The host replaces some of its own files at any time.
             let is_of_system = OF_SYSTEM.iter().any(|it| path.starts_with(it));
-            if was.is_none() || *was != identity(path) && !is_of_system {
-                files.replaced.insert(text);
+            if was.is_none() || !is_of_system && (*was != identity(path) || is_marked(path)) {
+                files.older.insert(text);
             } else if !is_of_system {
                 files.found.insert(text);
             }

@@ -78,9 +78,9 @@ impl Tracer {
         let logs = files.changes.written().filter(|it| is_named_like_log(it));
         files.earlier_logs = logs.map(Path::to_path_buf).collect();
         self.set_stopped(false);
-        let Some(listener) = Listener::of(pid)? else { return Ok(()) };
+        let Some(mut listener) = Listener::of(pid)? else { return Ok(()) };
         let (jobs, is_stopped) = (self.jobs.clone(), Arc::clone(&self.is_stopped));
-        let listen = move || listen(&listener, &jobs, &is_stopped);
+        let listen = move || listen(&mut listener, &jobs, &is_stopped);
         std::thread::Builder::new().name("tracer".into()).spawn(listen).map(drop)
     }
 
@@ -104,7 +104,7 @@ fn submit(jobs: &Sender<Job>, record: Option<Record>, timeout: Duration) {
 }
 
 /// Returns when the processes of one start have ended.
-fn listen(listener: &Listener, jobs: &Sender<Job>, is_stopped: &AtomicBool) {
+fn listen(listener: &mut Listener, jobs: &Sender<Job>, is_stopped: &AtomicBool) {
     let mut seen = BTreeSet::new();
     let mut report = |record: Record| {
         if seen.len() >= SEEN_MAX {

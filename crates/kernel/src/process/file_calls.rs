@@ -1,6 +1,9 @@
 //! Reports the system calls by which a process and its descendants open files and make names,
 //! through `seccomp_unotify(2)`. Unlike fanotify, that works in a user namespace. Each call waits
 //! until it has been reported, and then runs unchanged.
+//!
+//! A signal can interrupt that wait. The kernel shows that only as long as one of the processes
+//! exists, so `exit` and `abort` wait, too.
 
 use crate::bpf::descriptor;
 use libc::{c_long, seccomp_notif, seccomp_notif_resp, sock_filter};
@@ -95,9 +98,19 @@ pub enum Record {
 }
 
 /// The calls wait for `next` as long as it exists. Afterwards they fail.
-pub struct Listener(OwnedFd);
+pub struct Listener {
+    fd: OwnedFd,
+    /// The number of the first call that was received. The kernel counts on from it.
+    first: Option<u64>,
+    /// How many calls were received, or found to be gone.
+    counted: u64,
+}
 
 impl Listener {
+    const fn new(fd: OwnedFd) -> Self {
+        Self { fd, first: None, counted: 0 }
+    }
+
     /// Reports the calls of this thread, and of the programs that it starts from now on.
     #[expect(unsafe_code, reason = "libc has no wrapper")]
     pub fn install() -> io::Result<Self> {
@@ -113,7 +126,7 @@ impl Listener {
             descriptor(unsafe { libc::syscall(call, mode, flags, &raw const program) })
         };
         // The flag needs Linux 5.19.
-        install(libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV).or_else(|_| install(0)).map(Self)
+        install(libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV).or_else(|_| install(0)).map(Self::new)
     }
 
     /// Whether a sibling of this process could `install` one, and this one could take it.
@@ -129,20 +142,26 @@ impl Listener {
         let mut all = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
         let found = all.find(|it| it.path().read_link().is_ok_and(|it| it == Path::new(LISTENER)));
         let number = found.and_then(|it| it.file_name().to_str()?.parse().ok());
-        let copy = |it| Ok(Self(pidfd_getfd(process::open(pid)?, it, PidfdGetfdFlags::empty())?));
-        number.map(copy).transpose()
+        let copy =
+            |it| io::Result::Ok(pidfd_getfd(process::open(pid)?, it, PidfdGetfdFlags::empty())?);
+        Ok(number.map(copy).transpose()?.map(Self::new))
     }
 
     /// Waits for a call, passes it to `report`, and lets it run. Returns whether more can come.
     /// Before Linux 6.11, it waits for ever instead.
     #[expect(unsafe_code, reason = "libc has no wrapper")]
-    pub fn next(&self, mut report: impl FnMut(Record)) -> io::Result<bool> {
+    pub fn next(&mut self, mut report: impl FnMut(Record)) -> io::Result<bool> {
         // SAFETY: it has only integers. The kernel demands zeros.
         let mut call: seccomp_notif = unsafe { std::mem::zeroed() };
-        let fd = self.0.as_raw_fd();
+        let fd = self.fd.as_raw_fd();
         // SAFETY: the kernel writes a value of the type that the request names.
         let received = unsafe { libc::ioctl(fd, libc::SECCOMP_IOCTL_NOTIF_RECV, &raw mut call) };
-        let answered = Errno::result(received).and_then(|_| {
+        let received = Errno::result(received);
+        self.counted += u64::from(received != Err(Errno::EINTR));
+        let answered = received.and_then(|_| {
+            if call.id.wrapping_sub(*self.first.get_or_insert(call.id)) >= self.counted {
+                report(Record::Interrupted);
+            }
             describe(&call).into_iter().for_each(&mut report);
             let flags = libc::SECCOMP_USER_NOTIF_FLAG_CONTINUE as u32;
             let answer = seccomp_notif_resp { id: call.id, val: 0, error: 0, flags };
@@ -161,23 +180,32 @@ impl Listener {
     }
 
     fn has_ended(&self) -> io::Result<bool> {
-        let mut polled = [PollFd::new(self.0.as_fd(), PollFlags::empty())];
+        let mut polled = [PollFd::new(self.fd.as_fd(), PollFlags::empty())];
         poll(&mut polled, PollTimeout::ZERO)?;
         Ok(polled[0].revents().is_some_and(|it| it.contains(PollFlags::POLLHUP)))
     }
 }
 
-/// Reports `CALLS`, the setup of an `io_uring`, and all calls of another architecture.
+/// Reports `CALLS`, the setup of an `io_uring`, `exit`, `abort`, and all calls of another
+/// architecture.
 fn filter() -> Vec<sock_filter> {
     let plain = |code: u32, k| sock_filter { code: code as u16, jt: 0, jf: 0, k };
     let load = |offset| plain(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, offset);
     let skip_if = |k, jt, jf| sock_filter { jt, jf, ..plain(libc::BPF_JMP | libc::BPF_JEQ, k) };
     let report = plain(libc::BPF_RET, libc::SECCOMP_RET_USER_NOTIF);
     let mut filter = vec![load(4), skip_if(ARCHITECTURE, 1, 0), report, load(0)];
-    for number in CALLS.iter().map(|it| it.0).chain([libc::SYS_io_uring_setup]) {
-        filter.extend([skip_if(number.cast_unsigned() as u32, 0, 1), report]);
+    let allow = plain(libc::BPF_RET, libc::SECCOMP_RET_ALLOW);
+    let unless = |number: c_long, skipped| skip_if(number.cast_unsigned() as u32, 0, skipped);
+    let others = [libc::SYS_io_uring_setup, libc::SYS_exit_group];
+    for number in CALLS.iter().map(|it| it.0).chain(others) {
+        filter.extend([unless(number, 1), report]);
     }
-    filter.push(plain(libc::BPF_RET, libc::SECCOMP_RET_ALLOW));
+    // The first is that of glibc, the second that of musl. Each has the signal in this argument.
+    for (number, at) in [(libc::SYS_tgkill, 2), (libc::SYS_tkill, 1)] {
+        let is_abort = skip_if(libc::SIGABRT.cast_unsigned(), 0, 1);
+        filter.extend([unless(number, 4), load(16 + 8 * at), is_abort, report, allow]);
+    }
+    filter.push(allow);
     filter
 }
 
@@ -240,5 +268,56 @@ const fn access_of(flags: u64) -> Option<Access> {
         libc::O_WRONLY => Some(Access::Write),
         libc::O_RDONLY if flags & (libc::O_CREAT | libc::O_TRUNC) == 0 => Some(Access::Read),
         _ => Some(Access::ReadWrite),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use nix::sys::signal::{Signal, kill};
+    use nix::unistd::Pid;
+    use raftq_common::clock::wait_for;
+    use std::process::Command;
+    use std::time::Duration;
+
+    /// Whether an interruption is reported by the time that a shell has been allowed to end. It
+    /// ends with this command, from a signal handler, after a call that no one has received.
+    fn is_reported(end: &str) -> bool {
+        let script = format!("trap '{end}' USR1; : <last; : <unreceived");
+        let directory = tempfile::tempdir().expect("a directory");
+        fs::write(directory.path().join("last"), "").expect("it is written");
+        let mut shell = Command::new("sh");
+        shell.args(["-c", &script]).current_dir(directory.path());
+        let (sender, installed) = std::sync::mpsc::channel();
+        let spawner = std::thread::spawn(move || {
+            nix::sys::prctl::set_no_new_privs().expect("it is allowed");
+            sender.send(Listener::install().expect("a listener")).expect("the test waits");
+            shell.spawn().expect("a shell")
+        });
+        let (mut listener, mut is_last) = (installed.recv().expect("it is sent"), false);
+        while !is_last {
+            let note = |it| is_last = matches!(it, Record::Path(path, _) if path.ends_with("last"));
+            listener.next(note).expect("a call");
+        }
+        let mut child = spawner.join().expect("it has started");
+        let await_call = |is_expected: fn(c_long) -> bool| {
+            let waits = || process::read(child.id(), "wchan").filter(|it| it.contains("seccomp"));
+            let call = || process::read(child.id(), "syscall")?.split(' ').next()?.parse().ok();
+            let (limit, step) = (Duration::from_secs(60), Duration::from_millis(1));
+            let found = || waits().and_then(|_| call()).filter(|it| is_expected(*it));
+            wait_for("a call", limit, step, found).expect("it comes");
+        };
+        await_call(|it| it == libc::SYS_openat);
+        kill(Pid::from_raw(child.id().cast_signed()), Signal::SIGUSR1).expect("it exists");
+        await_call(|it| it != libc::SYS_openat);
+        let mut is_reported = false;
+        listener.next(|it| is_reported |= matches!(it, Record::Interrupted)).expect("a call");
+        child.wait().expect("it ends");
+        is_reported
+    }
+
+    #[test]
+    fn an_interrupted_call_is_reported_before_its_process_can_end() {
+        assert!(is_reported("exit 1"));
     }
 }

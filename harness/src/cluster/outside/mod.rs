@@ -15,17 +15,23 @@ use crate::Result;
 use crate::adapter::Adapter;
 use crate::helper::Helper;
 use fresh_directories::FreshDirectories;
+use nix::sys::signal::Signal;
 use node_mounts::NodeMounts;
 use raftq_common::clock::{now_ns, since_1970};
 use raftq_common::not_data::NotData;
 use raftq_common::text::quoted_paths;
 use raftq_core::rules::host_faults::{Observed, Request, Watch, WrittenFiles};
+use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
+use std::process::ExitStatus;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// It continues "the wipe".
 const NOT_PLANNED: &str = "may not have reached all its data: raftq follows a node's other files \
     only if the scenario has such a rule from the start, for example with `at: switch`";
+
+const CRASHES: [Signal; 5] =
+    [Signal::SIGSEGV, Signal::SIGBUS, Signal::SIGILL, Signal::SIGFPE, Signal::SIGTRAP];
 
 #[derive(Debug)]
 pub(super) struct OutsideData {
@@ -34,6 +40,8 @@ pub(super) struct OutsideData {
     watching: Watching,
     /// The response to [`Request::TraceFiles`].
     tracing: Option<Observed>,
+    /// The signal with which the kernel has ended it for an error, while it was traced.
+    traced_crash: Option<Signal>,
     /// Earlier files are not of this run.
     created: SystemTime,
     /// Those of the beginning of the load.
@@ -67,6 +75,7 @@ impl OutsideData {
             data: data.into(),
             watching: Watching::NotAsked,
             tracing: None,
+            traced_crash: None,
             // The times of files lag behind the clock.
             created: UNIX_EPOCH + Duration::from(since_1970() + now_ns())
                 - Duration::from_millis(50),
@@ -119,6 +128,13 @@ impl OutsideData {
     pub(super) fn set_stopped(&self, is_stopped: bool, helper: Option<&mut Helper>) -> Result<()> {
         let helper = helper.filter(|_| self.is_traced());
         helper.map_or(Ok(()), |it| it.ask(&Request::SetStopped(is_stopped)).map(drop))
+    }
+
+    /// The node has ended by itself. The tracer learns of a failed call only while the node exists,
+    /// and holds it back in `exit` and `abort` for that. Nothing holds a crash back.
+    pub(super) fn note_exit(&mut self, status: ExitStatus) {
+        let crash = CRASHES.into_iter().find(|it| status.signal() == Some(*it as i32));
+        self.traced_crash = self.traced_crash.or(crash).filter(|_| self.is_traced());
     }
 
     /// The node is about to start among the mounts of the process `host`.
@@ -185,8 +201,8 @@ impl OutsideData {
         let is_older = |path: &PathBuf| {
             path.metadata().and_then(|it| it.created()).is_ok_and(|at| at < self.created)
         };
-        let WrittenFiles { data, replaced, unseen, .. } = self.written_files(pids, helper)?;
-        let older = quoted_paths(&data.into_iter().filter(is_older).chain(replaced).collect());
+        let WrittenFiles { data, older, unseen, .. } = self.written_files(pids, helper)?;
+        let older = quoted_paths(&data.into_iter().filter(is_older).chain(older).collect());
         let older = older.map(|it| format!("has started with {it} from before this run"));
         let lost = self.lost.as_ref().map(|it| {
             format!("lost {it} at a restart, like all files in its `private_tmp` or `image`")
@@ -200,7 +216,13 @@ impl OutsideData {
                  all its files ({why}; `not_data: [\"*\"]` says that it has no data elsewhere)"
             )
         });
-        Ok(Observed::Done(older.or(lost).or(mounted).or(unseen)))
+        let crashed = self.traced_crash.map(|signal| {
+            format!(
+                "may have got {signal} after a call that failed while it was waiting for raftq, \
+                 which happens only without root and fanotify (`not_data: [\"*\"]` turns that off)"
+            )
+        });
+        Ok(Observed::Done(older.or(lost).or(mounted).or(unseen).or(crashed)))
     }
 
     /// What the node has written outside its data directory, as far as raftq has seen it.

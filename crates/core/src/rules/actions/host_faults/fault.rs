@@ -20,8 +20,8 @@ pub struct WrittenFiles {
     pub data: BTreeSet<PathBuf>,
     /// Those that it has found and opened, without the files of the system.
     pub found: BTreeSet<PathBuf>,
-    /// Those that it has found and used, and that are gone or replaced.
-    pub replaced: BTreeSet<PathBuf>,
+    /// Those that it has found and used, and that are gone, replaced, or left by an earlier run.
+    pub older: BTreeSet<PathBuf>,
     /// Why it may have written others.
     pub unseen: Option<String>,
 }
@@ -39,7 +39,7 @@ impl WrittenFiles {
         self.all.extend(other.all);
         self.data.extend(other.data);
         self.found.extend(other.found);
-        self.replaced.extend(other.replaced);
+        self.older.extend(other.older);
         self.unseen = self.unseen.take().or(other.unseen);
     }
 }
