@@ -97,6 +97,18 @@ admin:
   add: { driver: voters, answers: [{ when: body.data, is: done }] }
   remove: { driver: remove_voter }
 
+settings:
+  append.linger.ms:
+    values: [0, 100]
+    args: ["--override=controller.quorum.append.linger.ms={{ value }}"]
+  # With 0, an idle leader writes nothing.
+  max.idle.interval.ms:
+    values: [0, 50]
+    args: ["--override=metadata.max.idle.interval.ms={{ value }}"]
+  bytes.between.snapshots:
+    values: [1024]
+    args: ["--override=metadata.log.max.record.bytes.between.snapshots={{ value }}"]
+
 variants:
   # A fetch waits for up to 500 ms, which is not a setting.
   quick:

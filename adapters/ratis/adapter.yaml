@@ -54,6 +54,13 @@ node:
     - -Dorg.slf4j.simpleLogger.showDateTime=true
     - -Dorg.slf4j.simpleLogger.showShortLogName=true
     - -Dorg.slf4j.simpleLogger.showThreadName=false
+    # The defaults, unless a run chooses `settings`.
+    - -Draft.server.leaderelection.pre-vote={{ settings.pre_vote | default("true") }}
+    - -Draft.server.log.appender.buffer.element-limit={{ settings.entries_per_append | default(256) }}
+    - -Draft.server.log.appender.snapshot.chunk.size.max={{ settings.snapshot_chunk | default("16MB") }}
+    - -Draft.server.log.force.sync.num={{ settings.entries_per_sync | default(128) }}
+    - -Draft.server.log.purge.preservation.log.num={{ settings.kept_entries | default(0) }}
+    - -Draft.server.log.segment.cache.num.max={{ settings.cached_segments | default(6) }}
     - raftq.ratis.Main
     - --name={{ node.name }}
     - --data={{ node.data }}
@@ -138,6 +145,14 @@ admin:
   remove: { post: /admin, body: { do: remove, peer: "{{ target.peer }}" }, answers: *changed }
   transfer: { post: /admin, body: { do: transfer, peer: "{{ target.peer }}" }, answers: *changed }
   compact: { at: target, post: /admin, body: { do: compact }, answers: *changed }
+
+settings:
+  pre_vote: { values: [false] }
+  entries_per_append: { values: [1, 3] }
+  snapshot_chunk: { values: [1KB] }
+  entries_per_sync: { values: [1] }
+  kept_entries: { values: [50] }
+  cached_segments: { values: [1] }
 
 variants:
   # A snapshot every 100 entries, and segments of 4 KB.

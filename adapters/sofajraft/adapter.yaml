@@ -77,6 +77,12 @@ node:
     # 1.4.0 reads private fields of Throwable and ArrayList.
     - --add-opens=java.base/java.lang=ALL-UNNAMED
     - --add-opens=java.base/java.util=ALL-UNNAMED
+    # The defaults, unless a run chooses `settings`.
+    - -DmaxEntriesSize={{ settings.maxEntriesSize | default(1024) }}
+    - -DmaxByteCountPerRpc={{ settings.maxByteCountPerRpc | default(131072) }}
+    - -DmaxReplicatorInflightMsgs={{ settings.maxReplicatorInflightMsgs | default(256) }}
+    - -DapplyBatch={{ settings.applyBatch | default(32) }}
+    - -DstepDownWhenVoteTimedout={{ settings.stepDownWhenVoteTimedout | default("true") }}
     - raftq.sofajraft.Main
     - --name={{ node.name }}
     - --data={{ node.data }}
@@ -167,6 +173,14 @@ admin:
   remove: { post: /admin, body: { do: remove, peer: "{{ target.peer }}" }, answers: *changed }
   transfer: { post: /admin, body: { do: transfer, peer: "{{ target.peer }}" }, answers: *changed }
   compact: { at: target, post: /admin, body: { do: compact }, answers: *changed }
+
+settings:
+  maxEntriesSize: { values: [1, 3] }
+  # The size of the chunks of a snapshot.
+  maxByteCountPerRpc: { values: [256] }
+  maxReplicatorInflightMsgs: { values: [1] }
+  applyBatch: { values: [1] }
+  stepDownWhenVoteTimedout: { values: [false] }
 
 variants:
   # The previous release.

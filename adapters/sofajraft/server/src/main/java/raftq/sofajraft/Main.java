@@ -6,6 +6,7 @@ import com.alipay.sofa.jraft.conf.Configuration;
 import com.alipay.sofa.jraft.core.NodeImpl;
 import com.alipay.sofa.jraft.entity.PeerId;
 import com.alipay.sofa.jraft.option.NodeOptions;
+import com.alipay.sofa.jraft.option.RaftOptions;
 import com.alipay.sofa.jraft.rpc.RaftRpcServerFactory;
 import com.alipay.sofa.jraft.rpc.impl.BoltRpcServer;
 import com.alipay.sofa.jraft.storage.impl.RocksDBLogStorage;
@@ -14,6 +15,9 @@ import java.io.IOException;
 import java.lang.reflect.Field;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.util.Map;
+import java.util.Optional;
+import java.util.function.Consumer;
 import org.rocksdb.NativeLibraryLoader;
 import org.rocksdb.util.Environment;
 import raftq.kv.Disk;
@@ -61,6 +65,20 @@ public final class Main {
         StorageOptionsFactory.getDefaultRocksDBOptions().setAllowFAllocate(false));
   }
 
+  /** Some options of the library can be given as -DNAME=VALUE. */
+  private static void applyProperties(RaftOptions raft) {
+    Map<String, Consumer<String>> setters =
+        Map.of(
+            "maxEntriesSize", it -> raft.setMaxEntriesSize(Integer.parseInt(it)),
+            "maxByteCountPerRpc", it -> raft.setMaxByteCountPerRpc(Integer.parseInt(it)),
+            "maxReplicatorInflightMsgs",
+                it -> raft.setMaxReplicatorInflightMsgs(Integer.parseInt(it)),
+            "applyBatch", it -> raft.setApplyBatch(Integer.parseInt(it)),
+            "stepDownWhenVoteTimedout",
+                it -> raft.setStepDownWhenVoteTimedout(Boolean.parseBoolean(it)));
+    setters.forEach((name, set) -> Optional.ofNullable(System.getProperty(name)).ifPresent(set));
+  }
+
   private static NodeOptions options(Settings settings) throws IOException {
     NodeOptions options = new NodeOptions();
     options.setLogUri(Files.createDirectories(settings.data().resolve("entries")).toString());
@@ -69,6 +87,7 @@ public final class Main {
     Disk.sync(settings.data());
     options.getRaftOptions().setSync(true);
     options.getRaftOptions().setSyncMeta(true);
+    applyProperties(options.getRaftOptions());
     options.setElectionTimeoutMs(settings.electionMs());
     options.getRaftOptions().setMaxElectionDelayMs(settings.electionMs());
     // Equal by default, too. A candidate connects under its lock, so it must not wait any longer.
