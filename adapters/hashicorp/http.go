@@ -56,15 +56,18 @@ func (s *server) members(w http.ResponseWriter, _ *http.Request) {
 		fail(w, err)
 		return
 	}
-	members := []node{}
+	members, learners := []node{}, []string{}
 	for _, member := range future.Configuration().Servers {
+		if member.Suffrage != raft.Voter {
+			learners = append(learners, string(member.ID))
+		}
 		for _, n := range s.nodes {
 			if n.Name == string(member.ID) {
 				members = append(members, n)
 			}
 		}
 	}
-	say(w, http.StatusOK, map[string]interface{}{"members": members})
+	say(w, http.StatusOK, map[string]interface{}{"members": members, "learners": learners})
 }
 
 func (s *server) call(w http.ResponseWriter, q *http.Request) {
@@ -117,6 +120,10 @@ func (s *server) admin(w http.ResponseWriter, q *http.Request) {
 	switch c.Do {
 	case "add":
 		err = s.raft.AddVoter(id, address, 0, enqueue).Error()
+	case "add_learner":
+		err = s.raft.AddNonvoter(id, address, 0, enqueue).Error()
+	case "demote":
+		err = s.raft.DemoteVoter(id, 0, enqueue).Error()
 	case "remove":
 		err = s.raft.RemoveServer(id, 0, enqueue).Error()
 	case "transfer":

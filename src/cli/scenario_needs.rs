@@ -76,7 +76,7 @@ mod tests {
                 .expect("it compiles")
                 .table;
             let faults = table.faults.iter().filter(|fault| !fault.optional);
-            let calls = faults.flat_map(needs).map(ToString::to_string);
+            let calls = faults.flat_map(needs).map(|call| call.to_string());
             let needed: BTreeSet<String> = operations.chain(calls).collect();
             assert_eq!(documented.get(&scenario.name), Some(&needed), "{}", scenario.name);
             seen += 1;

@@ -23,6 +23,7 @@ mod labs;
 mod loopback;
 mod lost;
 mod member_lists;
+mod member_states;
 mod metrics;
 mod moving;
 mod own_raft;

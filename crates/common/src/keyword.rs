@@ -1,4 +1,4 @@
-//! Short names that are values: of workloads, and of their operations and checks.
+//! Short names that are values: of workloads, of their operations and checks, and of calls.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
@@ -7,7 +7,7 @@ use std::fmt;
 
 /// A name of up to 24 lower-case letters, digits, `_`, `-` and spaces. It can be a constant, and
 /// be read from a file without an allocation.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Keyword([u8; 24]);
 
 impl Keyword {

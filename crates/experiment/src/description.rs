@@ -31,8 +31,10 @@ pub(super) fn is_violated(attached: &Attached) -> bool {
 /// Returns how the two disagree, if they do. A description that reads nothing is an error.
 pub(super) fn check(cluster: &Cluster, attached: &Attached) -> Result<Option<String>, Error> {
     let quirks = attached.table.protocol.map(|it| it.quirks).unwrap_or_default();
-    let is_comparable =
-        quirks.is_described && cluster.roles().source() == Some(LeaderSource::Status);
+    // A single node sends no message.
+    let is_comparable = quirks.is_described
+        && cluster.size() > 1
+        && cluster.roles().source() == Some(LeaderSource::Status);
     let Some(tally) = attached.tally().filter(|_| is_comparable) else { return Ok(None) };
     let agrees = || {
         let (leader, reported) = cluster.roles().leader()?;
@@ -75,7 +77,7 @@ pub(super) fn conclude(
     let Some(wire) = outcome.wire.as_mut().filter(|_| is_described) else { return };
     if let Some(why) = before {
         wire.distrust(&format!("before any fault, {why}"));
-    } else if cluster.roles().source() == Some(LeaderSource::Status) {
+    } else if cluster.size() > 1 && cluster.roles().source() == Some(LeaderSource::Status) {
         let claim = findings.reported.as_deref().and_then(claims::last_leader);
         wire.compare(claim.map(|it| (cluster.name(it.0), it.1)));
     }

@@ -170,7 +170,7 @@ impl Experiment {
             return self.check_running(running, rehearsal.table);
         }
         check_offered(&rehearsal.table, &self.adapter).map_err(|why| {
-            let help = "choose another adapter, add the request to its `admin` section \
+            let help = "choose another adapter, add the request to its `admin` or `calls` \
                         (adapters/README.md), or mark the rule `optional: true`";
             self.scenario.refuse_rule(&why, help)
         })

@@ -12,6 +12,7 @@ use raftq_harness::cluster::Cluster;
 use raftq_harness::history::{Function, Header, VERSION};
 use raftq_harness::system::{Extra, Operation, Promise};
 use raftq_harness::workloads::register::WrittenOnce;
+use raftq_harness::workloads::watch::WATCH_PAUSE;
 use raftq_harness::workloads::{Keys, Workload};
 use raftq_results::directory::{HISTORY, HISTORY_ONCE, numbered_history};
 use raftq_scenario::Load as Spec;
@@ -164,7 +165,13 @@ impl Loads {
                 return Err(Error::input(format!("this adapter allows only one load of `{name}`")));
             }
             let value_size = spec.value_size as usize;
-            let load = Load::start(plan, clients::padded(sessions, value_size), writer.recorder())?;
+            let pause =
+                Duration::from_nanos(spec.settings.get(WATCH_PAUSE.key).map_or(0, |it| *it));
+            if !pause.is_zero() && !cluster.adapter().streams_watches() {
+                return Err(Error::input("`watch_pause` needs an adapter that watches by HTTP"));
+            }
+            let own = clients::with_slow_watches(clients::padded(sessions, value_size), pause);
+            let load = Load::start(plan, own, writer.recorder())?;
             running.push(Running { workload, load, value_size, timeout, writer, path });
         }
         Ok(Self { running, lasting, counted: Cell::new((Nanos::ZERO, 0)), rate: Cell::new(0) })

@@ -7,6 +7,7 @@ use raftq_common::text::shown;
 use raftq_harness::cluster::Cluster;
 use raftq_results::run_record::Checked;
 use raftq_results::verdicts::CheckVerdict;
+use std::fmt::Write as _;
 use std::time::Duration;
 
 const STEP: Duration = Duration::from_millis(100);
@@ -75,8 +76,16 @@ fn conclude(looks: &[Checked]) -> Checked {
 }
 
 fn look(cluster: &Cluster, nodes: &[usize]) -> Checked {
-    let all: Vec<_> = nodes.iter().map(|&node| (cluster.name(node), list(cluster, node))).collect();
-    compare(&all, cluster.adapter().each_node_lists_members())
+    let lists = nodes.iter().map(|&node| (node, list(cluster, node)));
+    // A learner may refuse the request.
+    let (silent, asked): (Vec<_>, Vec<_>) = lists
+        .partition(|(node, list)| matches!(list, List::Unread(_)) && cluster.is_learner(*node));
+    let all: Vec<_> = asked.into_iter().map(|(node, list)| (cluster.name(node), list)).collect();
+    let mut checked = compare(&all, cluster.adapter().each_node_lists_members());
+    for (node, _) in silent {
+        let _ = write!(checked.detail, " (the learner {} lists none)", cluster.name(node));
+    }
+    checked
 }
 
 /// Unless `each_lists` the members, the list of one node is no failure, and no comparison either.

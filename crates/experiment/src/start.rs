@@ -6,13 +6,14 @@ use super::{Experiment, RunState, description, leader};
 use raftq_attach::attached::Attached;
 use raftq_attach::tls::PeerSecrets;
 use raftq_common::Error;
+use raftq_common::error::Context as _;
 use raftq_core::rules::{Report, Table};
 use raftq_core::wire::Protocol;
 use raftq_discover::pinned;
 use raftq_fleet::controller::Fleet;
-use raftq_harness::adapter::Program;
+use raftq_harness::adapter::{Admin, Program};
 use raftq_harness::clients::Sessions;
-use raftq_harness::cluster::{self, Cluster, Topology};
+use raftq_harness::cluster::{self, Cluster, MemberState, Topology};
 use raftq_nemesis::allowed_faults::check_reach;
 use raftq_nemesis::cluster_host::leave_out;
 use raftq_nemesis::host::Host;
@@ -125,7 +126,8 @@ impl RunState<'_> {
         let adapter = run.adapter.clone().with_extra(&scenario.args).with_logs(&run.directory);
         let table = scenario.rehearse(adapter.protocol())?.table;
         let loads_apart = table.clients().is_some();
-        let has_wipes = table.faults.iter().any(|fault| fault.action.wipes());
+        let has_wipes = table.faults.iter().any(|fault| fault.action.wipes())
+            || scenario.member_states().any(|(_, state)| state == MemberState::Learner);
         let may_share_files = !adapter.keeps_data_inside();
         let faults: Vec<_> = table.faults.into_iter().filter_map(|fault| fault.host).collect();
         let adapter = adapter
@@ -179,7 +181,7 @@ impl RunState<'_> {
                 notifier.members(false);
                 notifier.show_entries(move |text| secrets.hide(text));
             }
-            match cluster.start_nodes() {
+            match cluster.start_nodes().and_then(|()| self.change_members(cluster, attached)) {
                 // That may be why no leader is followed, and is judged like any other violation.
                 Err(error) if !error.is_interruption() && description::is_violated(attached) => {
                     self.status.borrow_mut().warn(error.message.lines().next().unwrap_or_default());
@@ -191,6 +193,26 @@ impl RunState<'_> {
         let host =
             self.foreign.borrow().clone().unwrap_or_default().in_experiment(cluster, recorder)?;
         Ok((cluster.program()?, Arc::new(host)))
+    }
+
+    /// Brings the nodes into the states that the scenario gives them.
+    fn change_members(&self, cluster: &Cluster, attached: &Attached) -> Result<(), Error> {
+        let states = || self.run.scenario.member_states();
+        let voter = (0..cluster.size()).find(|node| states().all(|it| it.0 != *node));
+        for (node, state) in states() {
+            let name = cluster.name(node);
+            self.say(&format!("changing the members: {name}: {}", state.word()));
+            attached.births().inspect(|notifier| notifier.members(true));
+            // Some libraries shut a leader down that gives up its own vote.
+            let leads = cluster.roles().leader().is_some_and(|(leader, _)| leader == node);
+            if let Some(voter) =
+                voter.filter(|_| leads && cluster.adapter().offers(Admin::Transfer))
+            {
+                cluster.transfer(voter)?;
+            }
+            cluster.put_into(node, state).context(|| format!("`members` of {name}"))?;
+        }
+        Ok(())
     }
 
     /// After the fault phase, follows the nodes of a running cluster to new addresses.

@@ -84,8 +84,8 @@ pub struct Hunt {
 impl Hunt {
     /// Hunts, and prints the result. Returns the exit code.
     pub fn run(&self, status: &mut Status) -> Result<u8, Error> {
-        self.choice.check()?;
         let mut space = self.space()?;
+        self.choice.check(&space.calls)?;
         let Some((wanted, options)) = &self.running else {
             return self.search(&mut space, status, &[]);
         };

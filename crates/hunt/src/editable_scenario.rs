@@ -39,6 +39,8 @@ pub(super) struct Cluster {
     pub(super) nodes: Option<Count>,
     pub(super) sync_after_start: Option<bool>,
     pub(super) settings: Option<raftq_harness::adapter::ChosenSettings>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) members: Option<Map<String, Value>>,
     protocol: Option<Value>,
     default_protocol: Option<String>,
     #[serde(flatten)]
@@ -132,10 +134,11 @@ impl EditableScenario {
         yaml::text(&tree)
     }
 
-    /// Replaces the copy of a hunt's proposal by its file, which the user may correct.
+    /// Replaces the copy of a hunt's proposal by its file, which the user may correct. That file
+    /// would check the invariants that the hunt has left out.
     pub(super) fn refer_to(&mut self, proposal: &Path) {
         if let Ok(path) = proposal.canonicalize()
-            && self.cluster.protocol.take().is_some()
+            && self.cluster.protocol.take_if(|it| it["unchecked"].is_null()).is_some()
         {
             self.cluster.default_protocol = Some(path.display().to_string());
         }

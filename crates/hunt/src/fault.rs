@@ -54,6 +54,9 @@ pub(super) enum Fault {
     LargeValues,
     Bandwidth,
     Burst,
+    Call,
+    // A node that is no voter for a whole run.
+    Members,
 }
 
 /// What a fault needs.
@@ -62,6 +65,7 @@ pub(super) enum Needs {
     Nothing,
     Root,
     Calls(&'static [Admin]),
+    OwnCalls,
     SecondRelease,
 }
 
@@ -113,6 +117,8 @@ impl Fault {
             Self::Defragment => Needs::Calls(&[Defragment]),
             Self::Replace => Needs::Calls(&[Remove, Add]),
             Self::Learner => Needs::Calls(&[Remove, Add, AddLearner, Promote]),
+            Self::Members => Needs::Calls(&[Remove]),
+            Self::Call => Needs::OwnCalls,
             Self::Upgrade => Needs::SecondRelease,
             _ => Needs::Nothing,
         }
@@ -124,6 +130,7 @@ impl Fault {
             Self::FirstStart | Self::StrictDisk | Self::TornWrite => Some(Self::PowerFailure),
             Self::FilePoint => Some(Self::HangingDisk),
             Self::FailedWrite | Self::FullDisk => Some(Self::FailedSync),
+            Self::Members => Some(Self::Replace),
             Self::LongCut => Some(Self::Cut),
             Self::Bandwidth => Some(Self::Delay),
             _ => None,

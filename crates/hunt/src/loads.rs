@@ -224,6 +224,16 @@ pub(super) fn draw_clients(loads: &mut Value, rng: &mut Rng) {
     }
 }
 
+/// Lets half of the watchers stop reading. Only many large events fill the buffers on their way.
+pub(super) fn slow_down_watchers(loads: &mut Value, has_large_values: bool) {
+    for load in loads.as_array_mut().into_iter().flatten().filter(|it| it["workload"] == "watch") {
+        load["watch_pause"] = "2s".into();
+        if has_large_values {
+            (load["value_size"], load["rate"]) = ("16KiB".into(), 100.into());
+        }
+    }
+}
+
 fn busy_set() -> Value {
     json!({
         "workload": Set.description().name, "clients": 16, "rate": 400, "keys": 4, "per_key": 1500,

@@ -5,7 +5,7 @@ use super::episodes::{self, Written, outline};
 use super::{survivable, yaml};
 use raftq_core::rules::Table;
 use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 /// Each with a description that stays the same while other parts change. All are valid, and none
 /// makes a correct system violate `check`.
@@ -27,6 +27,9 @@ pub(super) fn all(scenario: &EditableScenario, check: &str) -> Vec<(String, Edit
         all.add(format!("with {fewer} of {nodes} nodes"), |it| {
             it.cluster.nodes = Some(Count::of(fewer));
             let gone: Vec<Value> = (fewer + 1..=nodes).map(|i| format!("n{i}").into()).collect();
+            let members = it.cluster.members.take().into_iter().flatten();
+            let kept: Map<_, _> = members.filter(|it| !gone.contains(&json!(it.0))).collect();
+            it.cluster.members = (!kept.is_empty()).then_some(kept);
             it.rules
                 .iter_mut()
                 .flat_map(|it| it.rest.values_mut())

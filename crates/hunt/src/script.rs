@@ -5,6 +5,7 @@
 
 use super::attempts::Stretches;
 use super::fault::Fault;
+use super::pairs::calls::Calls;
 use super::step::{Action, Effect, Event, Nodes, Packets, Step, Wait};
 use super::survivable::{Harm, survives};
 use fastrand::Rng;
@@ -22,6 +23,7 @@ const WORK_MAX_MS: f64 = 1000.0;
 /// What episodes have to know of a cluster.
 #[derive(Clone, Debug)]
 pub(super) struct ClusterProfile {
+    /// The number of voters.
     pub(super) nodes: u64,
     /// From the loss of a leader to the next one, in milliseconds.
     pub(super) election_ms: u64,
@@ -37,6 +39,7 @@ pub(super) struct ClusterProfile {
     pub(super) background: Harm,
     /// The workloads that its clients can have.
     pub(super) workloads: BTreeSet<String>,
+    pub(super) calls: Calls,
     /// The faults that are possible and wanted.
     pub(super) faults: BTreeSet<Fault>,
 }

@@ -21,13 +21,14 @@ pub(crate) struct SettingValues {
 }
 
 /// A value as a scenario has it.
-fn label(name: &str, value: &Value) -> String {
+pub(crate) fn label(name: &str, value: &Value) -> String {
     format!("{name}: {}", value.as_str().map_or_else(|| value.to_string(), str::to_owned))
 }
 
-/// The values that a scenario has chosen.
+/// The values that a scenario has chosen, and the states of its members.
 pub(crate) fn labels(scenario: &Value) -> BTreeSet<String> {
-    let all = scenario["cluster"]["settings"].as_object().into_iter().flatten();
+    let all = ["settings", "members"].map(|key| scenario["cluster"][key].as_object());
+    let all = all.into_iter().flatten().flatten();
     all.map(|(name, value)| label(name, value)).collect()
 }
 
@@ -66,6 +67,10 @@ impl SettingValues {
             }
         }
         suspects
+    }
+
+    pub(crate) fn is_left_out(&self, label: &str) -> bool {
+        self.left_out.contains(label)
     }
 
     /// No later run has this value. Returns whether that is new.

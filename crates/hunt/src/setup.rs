@@ -1,6 +1,7 @@
 //! What all episodes of a run share: the cluster, its disks and its clients.
 
 use crate::loads::Traffic;
+use raftq_harness::cluster::MemberState;
 
 /// The sizes of clusters in turn, and whether they have frequent snapshots. These have bugs of
 /// their own, but they also repair what others have done.
@@ -19,6 +20,10 @@ pub(crate) const CLUSTERS: [(u8, bool); 12] = [
     (3, true),
 ];
 
+/// The cluster of [`Members::Alone`], and that of three voters and one other node.
+pub(crate) const ALONE: (u8, bool) = (1, true);
+pub(crate) const WITH_OTHER: (u8, bool) = (4, true);
+
 /// Disks of their own make nodes slower, so only some runs have them.
 const DISKS: [Disks; 5] =
     [Disks::Strict, Disks::Shared, Disks::Shared, Disks::Default, Disks::Shared];
@@ -29,6 +34,16 @@ pub(crate) struct Setup {
     pub(crate) has_snapshots: bool,
     pub(crate) disks: Disks,
     pub(crate) clients: Clients,
+    pub(crate) members: Members,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Members {
+    /// Several nodes, which all vote.
+    Voters,
+    Alone,
+    /// The last node is in this state.
+    WithOther(MemberState),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,13 +73,23 @@ impl Setup {
             _ => Traffic::Light,
         };
         let (disks, clients) = (DISKS[number % DISKS.len()], Clients::Shared(traffic));
-        Self { nodes, has_snapshots, disks, clients }
+        Self { nodes, has_snapshots, disks, clients, members: Members::Voters }
     }
 
     /// That of the n-th run with pairs.
     pub(crate) const fn for_pairs(number: usize, is_strict: bool) -> Self {
         let disks = if is_strict { Disks::Strict } else { Disks::Default };
-        Self { nodes: [3, 4][number % 2], has_snapshots: true, disks, clients: Clients::PerNode }
+        let (clients, members) = (Clients::PerNode, Members::Voters);
+        Self { nodes: [3, 4][number % 2], has_snapshots: true, disks, clients, members }
+    }
+
+    pub(super) const fn with_members(self, members: Members) -> Self {
+        let (nodes, has_snapshots) = match members {
+            Members::Voters => return self,
+            Members::Alone => ALONE,
+            Members::WithOther(_) => WITH_OTHER,
+        };
+        Self { nodes, has_snapshots, members, ..self }
     }
 
     /// The same with faults of hosts.

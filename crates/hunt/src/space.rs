@@ -3,15 +3,17 @@
 use super::fault::{self, Fault, Needs};
 use super::loads::{Loads, Place};
 use super::moves::REMOVE_RUNNING;
+use super::pairs::calls::{self, Calls};
 use super::plan::Plan;
 use super::settings::SettingValues;
-use super::setup::{CLUSTERS, Clients, Setup};
+use super::setup::{ALONE, CLUSTERS, Clients, Setup};
 use super::survivable::drop_checks_of_calm;
 use raftq_common::Error;
 use raftq_common::host_fault::FileSystem;
 use raftq_core::wire::Protocol;
 use raftq_experiment::running::{Running, Wanted};
 use raftq_harness::adapter::{Adapter, SMALL_LOG, in_full, shipped};
+use raftq_harness::cluster::MemberState;
 use raftq_scenario::Scenario;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -44,8 +46,15 @@ pub(super) struct Space {
     pub(super) spent_faults: BTreeSet<Fault>,
     /// `None` if the settings are the user's.
     pub(super) settings: Option<SettingValues>,
+    /// The states for which the adapter has the requests.
+    pub(super) member_states: Vec<MemberState>,
+    pub(super) calls: Calls,
     /// Where the nodes run.
     pub(super) place: Place,
+    /// The protocol of the adapter.
+    protocol: Option<Protocol>,
+    /// Invariants that would end most runs with a known bug.
+    unchecked: BTreeSet<String>,
     /// The sizes of the clusters that have started.
     started: BTreeSet<u64>,
 }
@@ -62,6 +71,9 @@ impl Space {
             bare[key].take();
         }
         let mut space = Self::new(&adapter, vec![tree, bare], scenario.upgrade_to.is_some());
+        for (_, state) in scenario.member_states() {
+            crate::planner::members::restrict(&mut space.faults, state);
+        }
         let changes_load = |fault: &Fault| matches!(fault, Fault::Idle | Fault::Burst);
         space.faults.retain(|fault| !changes_load(fault) || !scenario.limits_outages());
         let recovery_ms = space.recovery_ms.max(scenario.recovers_within.0 / 1_000_000);
@@ -89,7 +101,7 @@ impl Space {
                 "settle": "100ms",
             })
         };
-        let space = Self::new(&adapter, CLUSTERS.map(setup).into(), false);
+        let space = Self::new(&adapter, clusters().map(setup).collect(), false);
         let has_quick = adapter.variants().any(|variant| variant == QUICK);
         let is_shipped = shipped().any(|own| name.split(':').next() == Some(own));
         let unread = (adapter.protocol().is_none() && !is_shipped).then_some(adapter);
@@ -110,6 +122,11 @@ impl Space {
         self.setups.iter_mut().for_each(|it| it["cluster"]["protocol"] = protocol.json());
     }
 
+    /// No later run checks this invariant. Returns whether that is new.
+    pub(super) fn leave_out_invariant(&mut self, invariant: &str) -> bool {
+        self.unchecked.insert(invariant.into())
+    }
+
     /// No later run restarts a node. Returns whether that changes anything.
     pub(super) fn leave_out_restarts(&mut self) -> bool {
         Fault::all().filter(|fault| fault.needs_storage() && self.faults.remove(fault)).count() > 0
@@ -125,6 +142,16 @@ impl Space {
     pub(super) fn has_started(&mut self, plan: &Plan) {
         self.started.extend(plan.nodes());
         self.settings.iter_mut().for_each(|values| values.has_started(&plan.scenario));
+    }
+
+    /// Whether a cluster of this size has started.
+    pub(super) fn has_run(&self, nodes: u64) -> bool {
+        self.started.contains(&nodes)
+    }
+
+    /// Whether the adapter allows the size of this cluster, and that is not left out.
+    pub(super) fn has_cluster(&self, cluster: (u8, bool)) -> bool {
+        self.setups.get(index_of(cluster)).is_some_and(|it| it["cluster"]["nodes"] == cluster.0)
     }
 
     /// The cluster of a run has not started. Returns what later runs avoid for that, if anything.
@@ -143,7 +170,7 @@ impl Space {
 
     /// No later run has the size of this one, unless that is the first size or has started before.
     fn leave_out_size(&mut self, plan: &Plan) -> bool {
-        if plan.nodes().is_some_and(|it| self.started.contains(&it)) {
+        if plan.nodes().is_some_and(|it| self.has_run(it)) {
             return false;
         }
         let (size, first) =
@@ -226,8 +253,10 @@ impl Space {
             Needs::Nothing => *fault != Fault::KillAfterWrite || adapter.has_write(),
             Needs::Root => is_root,
             Needs::Calls(calls) => calls.iter().all(|call| adapter.offers(*call)),
+            Needs::OwnCalls => adapter.calls().next().is_some(),
             Needs::SecondRelease => can_upgrade,
         };
+        let is_offered = |state: &MemberState| state.needs().iter().all(|it| adapter.offers(*it));
         let impossible = REMOVE_RUNNING.into_iter().filter(|_| adapter.stops_before_removal());
         Self {
             faults: Fault::all().filter(is_possible).collect(),
@@ -239,7 +268,11 @@ impl Space {
             spent: impossible.map(String::from).collect(),
             spent_faults: BTreeSet::new(),
             settings: None,
+            member_states: MemberState::ALL.into_iter().filter(is_offered).collect(),
+            calls: calls::of(adapter),
             place: Place::Own,
+            protocol: adapter.protocol(),
+            unchecked: BTreeSet::new(),
             started: BTreeSet::new(),
             has_protocol: adapter.protocol().is_some_and(|it| !it.quirks.has_program),
             unread: None,
@@ -264,6 +297,11 @@ impl Space {
         if self.is_quick {
             scenario["cluster"]["adapter"] = format!("{}:{QUICK}", adapter_of(&scenario)).into();
         }
+        if !self.unchecked.is_empty() {
+            let own = scenario["cluster"]["protocol"].take();
+            let protocol = self.protocol.filter(|_| own.is_null()).map_or(own, |it| it.json());
+            scenario["cluster"]["protocol"] = without_invariants(protocol, &self.unchecked);
+        }
         scenario
     }
 
@@ -279,8 +317,25 @@ impl Space {
     }
 }
 
+fn clusters() -> impl Iterator<Item = (u8, bool)> {
+    CLUSTERS.into_iter().chain([ALONE])
+}
+
 fn index_of(cluster: (u8, bool)) -> usize {
-    CLUSTERS.iter().position(|one| *one == cluster).unwrap_or_default()
+    clusters().position(|one| one == cluster).unwrap_or_default()
+}
+
+fn without_invariants(mut protocol: Value, invariants: &BTreeSet<String>) -> Value {
+    if protocol.is_string() {
+        protocol = json!({ "extends": protocol });
+    }
+    if let Some(keys) = protocol.as_object_mut() {
+        let own =
+            keys.remove("unchecked").map(|it| it.as_array().cloned().unwrap_or_else(|| vec![it]));
+        let all = own.into_iter().flatten().chain(invariants.iter().map(|it| it.as_str().into()));
+        keys.insert("unchecked".into(), all.collect());
+    }
+    protocol
 }
 
 fn adapter_of(scenario: &Value) -> &str {

@@ -4,6 +4,7 @@ use super::fault::Fault;
 use super::yaml::millis;
 use raftq_common::file_operations::{FileOperation, FilePoint};
 use raftq_common::host_fault::Operation;
+use raftq_common::keyword::Keyword;
 use raftq_core::rules::table::steps::LoadChange;
 use raftq_core::wire::Kind;
 use serde_json::{Map, Value, json};
@@ -67,6 +68,7 @@ pub(super) enum Action {
     TornPowerFailure,
     Compact,
     Defragment,
+    Call(Keyword),
     Transfer,
     Remove,
     Replace,
@@ -265,6 +267,7 @@ impl From<Action> for Fault {
             Action::PowerFailure => Self::PowerFailure,
             Action::Compact => Self::Compact,
             Action::Defragment => Self::Defragment,
+            Action::Call(_) => Self::Call,
             Action::Transfer => Self::Transfer,
             Action::Remove | Action::Replace => Self::Replace,
             Action::AddLearner | Action::Promote => Self::Learner,
@@ -297,6 +300,7 @@ impl Action {
             Self::Delay(ms) => json!({ "delay": millis(ms) }),
             Self::LimitRate(mbit) => json!({ "rate": format!("{mbit}mbit") }),
             Self::Loss(percent) => json!({ "loss": format!("{percent}%") }),
+            Self::Call(name) => json!({ "call": name }),
             Self::Remove => "remove".into(),
             Self::AddLearner => "add learner".into(),
             Self::Promote => "promote".into(),

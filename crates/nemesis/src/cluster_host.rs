@@ -94,6 +94,9 @@ fn act(cluster: &Cluster, action: ProcessAction, node: usize) -> Result<Observed
         ProcessAction::Defragment => {
             cluster.administer(Admin::Defragment, node).map(nothing_to_say)
         }
+        ProcessAction::Call(name) => {
+            cluster.administer(Admin::Call(name), node).map(nothing_to_say)
+        }
         ProcessAction::AddLearner => cluster.add_by(Admin::AddLearner, node).map(nothing_to_say),
         ProcessAction::Promote => cluster.administer(Admin::Promote, node).map(nothing_to_say),
         ProcessAction::Upgrade => cluster.upgrade(node, true).map(Observed::Done),
@@ -126,8 +129,9 @@ pub(super) fn announce_starts(cluster: &Cluster, to: &Attached) {
 
 /// The calls that a fault needs from the system: a removal with an end adds the node again.
 #[must_use]
-pub fn needs(fault: &Fault) -> &'static [Admin] {
-    match fault.action {
+pub fn needs(fault: &Fault) -> Vec<Admin> {
+    let all: &[Admin] = match fault.action {
+        ProcessAction::Call(name) => &[Admin::Call(name)],
         ProcessAction::Add => &[Admin::Add],
         ProcessAction::Remove if !fault.window.is_bounded() && !fault.window.by_switch() => {
             &[Admin::Remove]
@@ -139,12 +143,13 @@ pub fn needs(fault: &Fault) -> &'static [Admin] {
         ProcessAction::AddLearner => &[Admin::AddLearner],
         ProcessAction::Promote => &[Admin::Promote],
         _ => &[],
-    }
+    };
+    all.into()
 }
 
 /// What a fault needs and the adapter does not offer.
 fn missing_call(fault: &Fault, adapter: &Adapter) -> Option<Admin> {
-    needs(fault).iter().copied().find(|call| !adapter.offers(*call))
+    needs(fault).into_iter().find(|call| !adapter.offers(*call))
 }
 
 /// Refuses the first fault that the system cannot do and that is not optional.

@@ -7,7 +7,7 @@ use raftq_controller::Leader;
 use raftq_controller::job::Job;
 use raftq_core::packet::NodeId;
 use raftq_core::rules::table::ProcessAction::{
-    Add, AddLearner, Compact, Defragment, Pause, Promote, Resume, Start, Transfer,
+    Add, AddLearner, Pause, Promote, Resume, Start, Transfer,
 };
 
 /// After this time, all fresh reports of nodes are newer than a message.
@@ -30,12 +30,12 @@ impl Leadership {
 
     /// A node whose process this job has ended does not lead any more.
     pub(super) fn job_done(&mut self, job: &Job) {
-        let goes_on =
-            matches!(job.action, Pause | Resume | Start | Transfer | Compact | Defragment)
-                || matches!(job.action, Add | AddLearner | Promote)
-                || job.undo
-                || job.via.is_some()
-                || job.action.impairs_host();
+        let goes_on = matches!(job.action, Pause | Resume | Start | Transfer)
+            || job.action.is_maintenance()
+            || matches!(job.action, Add | AddLearner | Promote)
+            || job.undo
+            || job.via.is_some()
+            || job.action.impairs_host();
         self.seen.take_if(|leader| leader.node == NodeId::at(job.node) && !goes_on);
     }
 

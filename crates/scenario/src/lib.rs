@@ -13,6 +13,7 @@
 mod file;
 mod find;
 mod limits;
+mod members;
 mod parse;
 mod schema;
 mod situation;
@@ -87,6 +88,8 @@ pub struct Scenario {
     pub args: Vec<String>,
     /// The values that it chooses for settings of its adapter.
     pub settings: raftq_harness::adapter::ChosenSettings,
+    /// The nodes that are no voters.
+    pub members: Vec<members::Member>,
     /// Seed of all random decisions.
     pub seed: u64,
     /// What clients do. All loads run at the same time.
@@ -260,7 +263,7 @@ impl Scenario {
         } else if let Err(wrong) = adapter.clone().with_settings(&self.settings) {
             Err(self.refuse_adapter(&wrong.to_string()))
         } else {
-            Ok(())
+            self.check_member_calls(adapter)
         }
     }
 
@@ -295,6 +298,7 @@ impl Scenario {
     fn rehearsed(mut self) -> Result<(Self, Report), Report> {
         let rehearsal = self.rehearse(Some(protocols::MOST_GENERAL))?;
         self.fits(&rehearsal.table)?;
+        self.check_members(&rehearsal.table)?;
         self.probe = self.probe.or(rehearsal.table.probe);
         let upgrades = |fault: &&Fault| {
             matches!(fault.action, ProcessAction::Upgrade | ProcessAction::Downgrade)
@@ -408,6 +412,7 @@ impl Scenario {
             topology: replace.topology.unwrap_or(cluster.topology),
             args,
             settings: cluster.settings,
+            members: cluster.members,
             disk: cluster.disk,
             sync_after_start: cluster.sync_after_start,
             upgrade_to: cluster.upgrade_to,
@@ -458,7 +463,8 @@ impl Scenario {
                 self.compile_other(rules, cluster, groups)
             }
             RulesAt::Here => {
-                self.inputs(self.source.clone(), cluster, groups).compile_scenario(&self.clients)
+                let inputs = self.inputs(self.source.clone(), cluster, groups);
+                inputs.compile_scenario(&self.clients).map(|it| self.with_members(it))
             }
         }
     }
@@ -470,7 +476,8 @@ impl Scenario {
         cluster: &str,
         groups: RandomGroups,
     ) -> Result<Compiled, Report> {
-        self.inputs(rules, cluster, groups).compile_with_clients(&self.clients)
+        let inputs = self.inputs(rules, cluster, groups);
+        inputs.compile_with_clients(&self.clients).map(|it| self.with_members(it))
     }
 
     fn inputs(&self, rules: Source, cluster: &str, earlier_groups: RandomGroups) -> Inputs {

@@ -49,6 +49,7 @@ const CLUSTER_KEYS: &[&str] = &[
     "sync_after_start",
     "args",
     "settings",
+    "members",
     "optional",
     "protocol",
     "default_protocol",
@@ -276,6 +277,7 @@ fn cluster(reader: &mut Reader<'_>, node: &Node) -> Option<ClusterFields> {
         topology: topology.map_or_else(TopologyWord::default, |word| word.value),
         args: reader.field(&object, "args", args).unwrap_or_default(),
         settings: reader.field(&object, "settings", chosen_settings).unwrap_or_default(),
+        members: reader.field(&object, "members", super::members::read).unwrap_or_default(),
         disk: reader.field(&object, "disk", |r, node| r.one_of(node, DISKS)).map(|disk| disk.value),
         sync_after_start: reader
             .field(&object, "sync_after_start", Reader::boolean)

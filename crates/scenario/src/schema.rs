@@ -7,6 +7,7 @@ use raftq_common::time::Nanos;
 use raftq_core::rules::values::scalar;
 use raftq_core::wire::Guarantees;
 use raftq_core::yaml::word::all_words;
+use raftq_harness::cluster::MemberState;
 use raftq_harness::system::Operation;
 use raftq_harness::workloads::{self, Setting, Unit};
 use serde_json::{Map, Value, json};
@@ -297,6 +298,17 @@ fn cluster() -> Value {
                 "additionalProperties": { "type": ["string", "number", "boolean"] },
             }),
             "Values for the `settings` that the adapter lists. Default: none.",
+        ),
+        key(
+            "members",
+            &json!({
+                "type": "object",
+                "additionalProperties": {
+                    "enum": MemberState::ALL.map(MemberState::word),
+                },
+            }),
+            "The nodes that lose their vote before the clients start, such as `n4: learner`. \
+             Default: none.",
         ),
     ]);
     cluster["required"] = json!(["adapter"]);

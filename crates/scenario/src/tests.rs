@@ -237,3 +237,27 @@ fn another_adapter_without_the_small_log_gets_a_warning() {
     assert_eq!(warning(&text, None), None);
     assert_eq!(warning(LEAST, Some("ratis")), None);
 }
+
+#[test]
+fn members_reach_the_rules_and_impossible_ones_are_refused() {
+    let with = |members: &str, rules: &str| {
+        let cluster = format!("adapter: embedded, nodes: 4, members: {{ {members} }}");
+        let text = LEAST.replace("adapter: embedded", &cluster).replace("[]", rules);
+        let scenario = read(&text).and_then(Scenario::rehearsed)?.0;
+        scenario.check_adapter(&scenario.load_adapter().expect("it is built in")).map(|()| scenario)
+    };
+    let scenario = with("N2: Removed", "[{ node: any, do: kill, for: 1s }]").expect("it is valid");
+    let table = scenario.rehearse(None).expect("it compiles").table;
+    assert_eq!((table.membership().voters, table.faults[0].nodes.len()), (0b1101, 3));
+    assert_eq!(scenario.tree()["cluster"]["members"]["n2"], "removed");
+    for (members, rules, why) in [
+        ("n5: removed", "[]", "no such node"),
+        ("n1: voter", "[]", "learner"),
+        ("n1: learner", "[]", "needs `add_learner`"),
+        ("n1: removed, n2: removed, n3: removed, n4: removed", "[]", "no node is left"),
+        ("n1: removed", "[{ node: n2, do: replace }]", "changes the members"),
+    ] {
+        let error = with(members, rules).expect_err("it is refused").render(false);
+        assert!(error.contains(why), "{error}");
+    }
+}

@@ -55,6 +55,9 @@ impl Scenario {
         if !self.settings.is_empty() {
             tree["cluster"]["settings"] = json!(self.settings);
         }
+        for member in &self.members {
+            tree["cluster"]["members"][&member.name] = member.state.word().into();
+        }
         if let Some(path) = &self.default_protocol {
             tree["cluster"]["default_protocol"] = path.to_string_lossy().into();
         }

@@ -1,15 +1,72 @@
 //! Calls about the cluster itself: add and remove members, transfer leadership, force snapshots.
-//! The section `admin` of an adapter defines which of them the system supports.
+//! The section `admin` of an adapter defines which of them the system supports, and `calls` has
+//! further ones.
 
-pub use super::file::Admin;
-use super::file::AskedNode;
+use super::file::{AdminRequest, AskedNode};
 use super::session::NodeSession;
 use super::{Adapter, NodePlace, about};
 use crate::system::{Failure, Response};
 use crate::{Error, Result};
 use minijinja::{Value, context};
+use raftq_common::keyword::Keyword;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use std::fmt;
 use std::time::Duration;
+
+/// The requests about the cluster itself.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Admin {
+    /// Adds a node to the cluster.
+    Add,
+    /// Removes a node from the cluster.
+    Remove,
+    /// Makes a node the leader.
+    Transfer,
+    /// Makes a node take a snapshot and drop its log.
+    Compact,
+    /// Makes a node rewrite its database.
+    Defragment,
+    /// Adds a node that does not vote.
+    AddLearner,
+    /// Gives such a node its vote.
+    Promote,
+    /// Takes the vote of a node, which keeps its data.
+    Demote,
+    /// One of the adapter's `calls`.
+    #[serde(skip)]
+    Call(Keyword),
+}
+
+impl Admin {
+    /// Its word in adapter files.
+    #[must_use]
+    pub fn word(&self) -> &str {
+        match self {
+            Self::Add => "add",
+            Self::Remove => "remove",
+            Self::Transfer => "transfer",
+            Self::Compact => "compact",
+            Self::Defragment => "defragment",
+            Self::AddLearner => "add_learner",
+            Self::Promote => "promote",
+            Self::Demote => "demote",
+            Self::Call(name) => name.as_str(),
+        }
+    }
+
+    /// Its section of an adapter, and its key.
+    pub(super) fn place(&self) -> [&str; 2] {
+        [if matches!(self, Self::Call(_)) { "calls" } else { "admin" }, self.word()]
+    }
+}
+
+impl fmt::Display for Admin {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.word())
+    }
+}
 
 /// The node that receives a request, and the node that it is about. Nodes are counted from 0.
 #[derive(Debug, Clone, Copy)]
@@ -42,29 +99,37 @@ impl Joining {
 }
 
 impl Adapter {
+    fn admin_request(&self, what: Admin) -> Option<&AdminRequest> {
+        self.inner.file.admin_requests().find(|it| it.0 == what).map(|it| it.1)
+    }
+
+    /// The names of its `calls`.
+    pub fn calls(&self) -> impl Iterator<Item = Keyword> {
+        self.inner.file.calls.keys().copied()
+    }
+
     /// Whether the adapter defines this request.
     #[must_use]
     pub fn offers(&self, what: Admin) -> bool {
-        self.inner.file.admin.contains_key(&what)
+        self.admin_request(what).is_some()
     }
 
     /// Whether the request goes to the node that it is about, instead of the leader.
     #[must_use]
     pub fn asks_target(&self, what: Admin) -> bool {
-        let call = self.inner.file.admin.get(&what);
-        call.is_some_and(|call| call.at == AskedNode::Target)
+        self.admin_request(what).is_some_and(|call| call.at == AskedNode::Target)
     }
 
     /// Whether the system removes only a node that does not run.
     #[must_use]
     pub fn stops_before_removal(&self) -> bool {
-        self.inner.file.admin.get(&Admin::Remove).is_some_and(|call| call.stop_first)
+        self.admin_request(Admin::Remove).is_some_and(|call| call.stop_first)
     }
 
     /// Whether this request adds only a node that runs already.
     #[must_use]
     pub fn starts_before(&self, what: Admin) -> bool {
-        self.inner.file.admin.get(&what).is_some_and(|call| call.start_first)
+        self.admin_request(what).is_some_and(|call| call.start_first)
     }
 
     /// Makes such a request once. Returns an error if the adapter does not define the request, or
@@ -76,7 +141,7 @@ impl Adapter {
         subject: Subject<'_>,
         limit: Duration,
     ) -> Result<Result<Response, Failure>> {
-        let call = self.inner.file.admin.get(&what);
+        let call = self.admin_request(what);
         let call = call.ok_or_else(|| Error::new(not_offered(self.name(), what)))?;
         let mut session =
             NodeSession::new(self, nodes, subject.asked)?.about(target(nodes, subject));
@@ -84,7 +149,7 @@ impl Adapter {
         let name = ("target", nodes[subject.target].name.as_str().into());
         let member = subject.member.map(|member| ("member", member.into()));
         let arguments: Vec<_> = std::iter::once(name).chain(member).collect();
-        let request = format!("admin.{what}");
+        let request = what.place().join(".");
         Ok(session.asked(&request, &call.ask, &call.answers, &arguments, limit).map(|it| it.0))
     }
 }

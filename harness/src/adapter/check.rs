@@ -405,10 +405,10 @@ impl<'t> Checker<'t> {
 
     /// Responses to `admin` calls cannot contain data, because nothing would use it.
     fn has_no_data(&mut self, tree: &Node, file: &AdapterFile) {
-        for (what, call) in &file.admin {
+        for (what, call) in file.admin_requests() {
             if call.answers.iter().any(|meaning| meaning.is.is_none()) {
-                let path = ["admin", what.word(), "answers"];
-                let key = format!("admin.{what}");
+                let [section, name] = what.place();
+                let (path, key) = ([section, name, "answers"], format!("{section}.{name}"));
                 self.wrong(tree.locate(&path), &key, "its responses have no data; write `is`");
             }
         }

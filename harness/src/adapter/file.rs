@@ -7,6 +7,7 @@ mod running;
 
 pub(super) use running::{ConfigurationFields, FreeSpaceFields, RestartRisk, RunningFields};
 
+use super::admin::Admin;
 use super::connect::ConnectFields;
 use super::ports::Port;
 use super::protos::Files;
@@ -16,12 +17,12 @@ use super::texts::{DurationText, Expression, Template};
 use super::tls::TlsFields;
 use crate::system::{Extra, Isolation, Operation, Promise};
 use raftq_common::host_fault::FileSystem;
+use raftq_common::keyword::Keyword;
 use raftq_core::wire::Protocol;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
-use std::fmt;
 use std::time::Duration;
 
 /// An adapter file.
@@ -91,10 +92,15 @@ pub(super) struct AdapterFile {
     pub(super) isolation: Option<Isolation>,
     /// Calls about the cluster itself.
     #[serde(default)]
-    #[schemars(extend("propertyNames" = {
-        "enum": ["add", "remove", "transfer", "compact", "defragment", "add_learner", "promote"]
-    }))]
+    #[schemars(extend("propertyNames" = { "enum": [
+        "add", "remove", "transfer", "compact", "defragment", "add_learner", "promote", "demote"
+    ] }))]
     pub(super) admin: BTreeMap<Admin, AdminRequest>,
+    /// Further calls of the system, by name, such as a backup. A hunt makes them at any time, so
+    /// none may change the clients' data or end a node.
+    #[serde(default)]
+    #[schemars(with = "BTreeMap<String, AdminRequest>")]
+    pub(super) calls: BTreeMap<Keyword, AdminRequest>,
     /// Settings of the system, by name. A hunt draws their values, and `cluster.settings` of a
     /// scenario chooses them.
     #[serde(default)]
@@ -414,6 +420,12 @@ fn twenty_seconds() -> DurationText {
 }
 
 impl AdapterFile {
+    /// Those of `admin` and of `calls`.
+    pub(super) fn admin_requests(&self) -> impl Iterator<Item = (Admin, &AdminRequest)> {
+        let own = self.calls.iter().map(|(name, call)| (Admin::Call(*name), call));
+        self.admin.iter().map(|(what, call)| (*what, call)).chain(own)
+    }
+
     /// Every request of the file, with the path of keys to it. Items of lists count from 1.
     pub(super) fn asks(&self) -> Vec<(Vec<String>, &RequestSpec)> {
         let path = |keys: &[&str]| keys.iter().map(ToString::to_string).collect::<Vec<_>>();
@@ -427,7 +439,7 @@ impl AdapterFile {
             all.push((path(&[section, word]), &call.request.ask));
             all.extend(call.first.iter().map(|it| (path(&[section, word, "first"]), &it.ask)));
         }
-        all.extend(self.admin.iter().map(|(it, call)| (path(&["admin", it.word()]), &call.ask)));
+        all.extend(self.admin_requests().map(|(it, call)| (path(&it.place()), &call.ask)));
         all.extend(self.prepare.iter().map(|prepare| (path(&["prepare"]), &prepare.ask)));
         let steps = self.steps.iter().zip(1_usize..);
         all.extend(steps.map(|(step, n)| (path(&["steps", &n.to_string()]), &step.request.ask)));
@@ -476,48 +488,6 @@ impl AdapterFile {
         let of_store = self.running.store.status.as_ref().filter(|_| has_prefix);
         let running = of_store.or(self.running.status.as_ref()).filter(|_| !is_ours);
         running.or(self.status.as_ref())
-    }
-}
-
-/// The requests about the cluster itself.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Deserialize, JsonSchema)]
-#[serde(rename_all = "snake_case")]
-pub enum Admin {
-    /// Adds a node to the cluster.
-    Add,
-    /// Removes a node from the cluster.
-    Remove,
-    /// Makes a node the leader.
-    Transfer,
-    /// Makes a node take a snapshot and drop its log.
-    Compact,
-    /// Makes a node rewrite its database.
-    Defragment,
-    /// Adds a node that does not vote.
-    AddLearner,
-    /// Gives such a node its vote.
-    Promote,
-}
-
-impl Admin {
-    /// Its word in adapter files.
-    #[must_use]
-    pub fn word(self) -> &'static str {
-        match self {
-            Self::Add => "add",
-            Self::Remove => "remove",
-            Self::Transfer => "transfer",
-            Self::Compact => "compact",
-            Self::Defragment => "defragment",
-            Self::AddLearner => "add_learner",
-            Self::Promote => "promote",
-        }
-    }
-}
-
-impl fmt::Display for Admin {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.word())
     }
 }
 

@@ -336,6 +336,13 @@ impl Adapter {
         self.inner.file.extras.contains_key(&extra)
     }
 
+    /// Whether raftq itself reads the events of a watch from the node, as they come.
+    #[must_use]
+    pub fn streams_watches(&self) -> bool {
+        let watch = self.inner.file.extras.get(&Extra::Watch);
+        watch.is_some_and(|it| it.request.ask.way() == request::Way::Http)
+    }
+
     /// What the system promises for transactions, if the adapter says so.
     #[must_use]
     pub fn isolation(&self) -> Option<Isolation> {

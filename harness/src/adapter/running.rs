@@ -63,6 +63,7 @@ impl Adapter {
         let file = &mut Arc::get_mut(&mut adapter.inner).expect("it is new").file;
         file.extras.retain(|extra, _| OWN_KEYS_ONLY.contains(extra));
         file.admin.clear();
+        file.calls.clear();
         Ok(adapter)
     }
 

@@ -31,7 +31,10 @@ pub(super) fn merge(file: &mut Node, variant: &Node) {
 
 /// Whether a section of the file is a request or contains named calls.
 fn has_calls(section: &str) -> bool {
-    matches!(section, "status" | "prepare" | "members" | "operations" | "extras" | "admin")
+    matches!(
+        section,
+        "status" | "prepare" | "members" | "operations" | "extras" | "admin" | "calls"
+    )
 }
 
 /// The key that defines how a request is made.

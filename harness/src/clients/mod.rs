@@ -32,6 +32,7 @@ mod plan;
 mod probe;
 mod readback;
 pub mod replicas;
+pub(crate) mod slow_watches;
 #[cfg(test)]
 pub(crate) mod store;
 mod window;
@@ -45,5 +46,6 @@ pub use layer::{layered, padded};
 pub use load::{Load, Plan, Sessions, Sticky, Stopped};
 pub use probe::{Availability, Probe, Successes};
 pub use readback::{From, read_back};
+pub use slow_watches::with_slow_watches;
 pub use window::{Sample, Window, windows};
 pub use writer::{HistoryWriter, Recorder};

@@ -1,6 +1,7 @@
 //! Tries each request of an adapter on a healthy cluster, for `raftq adapter check`.
 
 use super::Cluster;
+use super::MemberState;
 use crate::adapter::{Admin, REPEATED_ID};
 use crate::clock::{Deadline, interrupted, pause};
 use crate::history::Kind;
@@ -85,6 +86,11 @@ impl Cluster {
         attempt("defragment", &["defragment"], &[Admin::Defragment], &|| {
             self.administer(Admin::Defragment, other)
         });
+        for name in self.adapter.calls() {
+            attempt(&format!("call {name}"), &["call"], &[], &|| {
+                self.administer(Admin::Call(name), other)
+            });
+        }
         attempt("transfer", &["transfer"], &[Admin::Transfer], &|| self.transfer(other));
         let last = (leader + 2) % self.size();
         attempt("add, remove of a member", &["add"], &[Admin::Remove, Admin::Add], &|| {
@@ -100,6 +106,9 @@ impl Cluster {
                 self.administer(Admin::Promote, last)
             },
         );
+        if self.adapter.offers(Admin::Demote) {
+            attempt("demote", &["demote"], &[], &|| self.put_into(last, MemberState::Demoted));
+        }
         Ok(())
     }
 

@@ -46,7 +46,10 @@ impl Cluster {
 
     /// Waits until the members know of a change, and returns whether they do. A new node may ask
     /// any of them whether it belongs to the cluster, and rightly exit if that one says no.
-    fn wait_until_known(&self) -> Result<bool> {
+    pub(super) fn wait_until_known(&self) -> Result<bool> {
+        if !self.adapter.lists_members() {
+            return Ok(true);
+        }
         let (deadline, for_paused) = (Deadline::after(KNOWN_WITHIN), Deadline::after(PAUSE_MAX));
         let is_known = || {
             let members = self.members();
@@ -152,7 +155,7 @@ impl Cluster {
             return Err(error);
         }
         self.node(i).note("added to the cluster")?;
-        if self.adapter.lists_members() && !has_started.get() && !self.wait_until_known()? {
+        if !has_started.get() && !self.wait_until_known()? {
             self.node(i)
                 .note("raftq has waited in vain for the others to list the same members")?;
         }

@@ -17,6 +17,7 @@
 //! data_locations  asks the nodes where they have kept their data
 //! outside         the evidence that a node has data outside its data directory
 //! members         adds, removes and replaces members; leadership and snapshots
+//! member_states   nodes that are no voters for a whole run
 //! ```
 
 mod adapter_check;
@@ -27,6 +28,7 @@ mod expected_exits;
 mod listening;
 mod log_files;
 mod machine;
+mod member_states;
 mod members;
 mod node;
 mod outside;
@@ -60,6 +62,7 @@ pub use adapter_check::Tried;
 pub use exits::{Change, ChangedTo, Death, Start};
 pub use expected_exits::Excuse;
 pub use machine::{LocalNode, Machine, NodeAction};
+pub use member_states::MemberState;
 pub use node::{DiskUse, NodeState};
 pub use panics::{EXITED, Panic};
 pub use place::Topology;

@@ -72,6 +72,8 @@ pub(super) struct Node {
     pub(super) leaving: bool,
     /// Whether that request has succeeded, while the node still runs.
     pub(super) was_removed: bool,
+    /// Unless it is a voter.
+    pub(super) state_as_member: Option<super::MemberState>,
 }
 
 impl Node {
@@ -107,6 +109,7 @@ impl Node {
             upgraded: false,
             leaving: false,
             was_removed: false,
+            state_as_member: None,
         }
     }
 

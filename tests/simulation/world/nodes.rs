@@ -178,9 +178,8 @@ impl Nodes {
                 (if stays_down { State::Down } else { State::Exited(now + SUPERVISOR) }, true)
             }
             (Action::Remove, _) => (State::Removed, true),
-            (Action::Transfer | Action::Compact | Action::Defragment | Action::Promote, _) => {
-                (state, false)
-            }
+            (Action::Transfer | Action::Promote, _) => (state, false),
+            (action, _) if action.is_maintenance() => (state, false),
             _ => (State::Up, true),
         };
         if ends_process && self.leader == Some(job.node) {

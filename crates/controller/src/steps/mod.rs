@@ -266,9 +266,11 @@ impl Controller {
             }
             Some(Act::Fault { fault, nodes: who, via }) => {
                 let via = via.as_ref().map(|it| it.bits(&bindings, 0));
-                let nodes = if via == Some(0) { 0 } else { who.bits(&bindings, 0) };
+                let id = self.steps.faults[*fault];
+                let immune = self.steps.file.immune_to(self.records[id].fault().action);
+                let nodes = if via == Some(0) { 0 } else { who.bits(&bindings, immune) & !immune };
                 let via = via.map(|bits| bits.trailing_zeros() as usize);
-                self.begin_fault(self.steps.faults[*fault], who, nodes, via)
+                self.begin_fault(id, who, nodes, via)
             }
             Some(Act::ChangeLoad(change)) => {
                 let first = self.load_change(&self.file).map_or(*change, |open| open.min(*change));
@@ -326,7 +328,7 @@ impl Controller {
             lasts && takes_out(record.fault().action)
         });
         let slow = self.jobs.iter().filter(|job| job.is_slow() && job.via.is_none());
-        let slow = slow.filter(|job| !is_maintenance(job.action) && counts(job.action));
+        let slow = slow.filter(|job| !job.action.is_maintenance() && counts(job.action));
         down.map(|(_, fault)| fault.keeps.unwrap_or(fault.nodes))
             .chain(slow.map(|job| 1 << job.node))
             .fold(0, |all, nodes| all | nodes)
@@ -376,14 +378,9 @@ impl Controller {
     }
 }
 
-/// These calls leave the process alone, and are repeated if a fault interrupts them.
-const fn is_maintenance(action: ProcessAction) -> bool {
-    matches!(action, ProcessAction::Compact | ProcessAction::Defragment)
-}
-
 /// Whether the cluster is asked to do it, so that the faults of all its nodes matter.
 fn is_request(action: ProcessAction) -> bool {
-    is_maintenance(action) || action.changes_members() || action == ProcessAction::Transfer
+    action.is_maintenance() || action.changes_members() || action == ProcessAction::Transfer
 }
 
 fn is_on_disk(fault: &Fault) -> bool {

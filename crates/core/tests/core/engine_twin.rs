@@ -246,6 +246,7 @@ fn table(nodes: u16, seed: u64, six: bool, mut rules: Vec<Rule>) -> Table {
         max_rate: 20_000,
         optional_nodes: 0,
         learners: 0,
+        removed: 0,
         absent_voters: 0,
         requires_steady_state: false,
         unattributed: Unattributed::Accept,

@@ -34,9 +34,17 @@ pub(super) fn avoid_repeats(space: &mut Space, state: &mut State, status: &mut S
     for (bug, all) in finds::by_bug(&state.found) {
         let (faults, names) = to_avoid(&bug, &all);
         let mut left_out = Vec::from_iter(common_settings(&all));
-        match space.settings.as_mut().filter(|_| !left_out.is_empty()) {
-            Some(values) => left_out.retain(|value| values.leave_out(value)),
-            None => left_out = space.leave_out_faults(faults),
+        // Without its invariant, a known bug would come back under another name.
+        let invariant = Some(&all[0].cause)
+            .filter(|it| !it.is_empty() && !state.known.has(all[0]) && !all[0].forgets)
+            .filter(|_| is_widespread(&all));
+        if let Some(values) = space.settings.as_mut().filter(|_| !left_out.is_empty()) {
+            left_out.retain(|value| values.leave_out(value));
+        } else if let Some(name) = invariant {
+            let is_new = space.leave_out_invariant(name);
+            left_out = Vec::from_iter(is_new.then(|| format!("the invariant {name}")));
+        } else {
+            left_out = space.leave_out_faults(faults);
         }
         left_out.extend(names.into_iter().filter(|name| space.spent.insert(name.clone())));
         if !left_out.is_empty() {
@@ -59,15 +67,21 @@ fn common_settings(all: &[&ViolatingRun]) -> BTreeSet<String> {
     each.reduce(|common, other| &common & &other).unwrap_or_default()
 }
 
+fn is_frequent(all: &[&ViolatingRun]) -> bool {
+    all.len() > 1 && all.len() as u64 * FREQUENT >= all.last().map_or(0, |found| found.run())
+}
+
+fn is_widespread(all: &[&ViolatingRun]) -> bool {
+    let episodes: BTreeSet<_> = all.iter().map(|found| &found.moves).collect();
+    is_frequent(all) && episodes.len() >= WIDESPREAD
+}
+
 /// The faults, and the moves and pairs, that lead to the bug of these runs.
 fn to_avoid(bug: &str, all: &[&ViolatingRun]) -> (&'static [Fault], BTreeSet<String>) {
-    let runs = all.last().map_or(0, |found| found.run());
-    let is_frequent = all.len() > 1 && all.len() as u64 * FREQUENT >= runs;
-    let episodes: BTreeSet<_> = all.iter().map(|found| &found.moves).collect();
     let family = if bug == all[0].key() { all[0].after.as_str() } else { "" };
     let faults: &[Fault] = match Fault::named(family) {
         Some(Fault::FirstStart) => &[Fault::FirstStart],
-        _ if !is_frequent || episodes.len() < WIDESPREAD => &[],
+        _ if !is_widespread(all) => &[],
         _ if all.iter().all(|found| found.is_strict == Some(true)) => &[Fault::StrictDisk],
         _ => blame::faults_of(family),
     };
@@ -76,7 +90,7 @@ fn to_avoid(bug: &str, all: &[&ViolatingRun]) -> (&'static [Fault], BTreeSet<Str
         moves::all().into_iter().chain(never_drawn()).map(|one| one.name).collect();
     let names = all.iter().flat_map(|found| &found.moves);
     let is_repeated = |name: &&String| names.clone().filter(|other| other == name).count() > 1;
-    let repeated = names.clone().filter(is_repeated).filter(|_| is_frequent);
+    let repeated = names.clone().filter(is_repeated).filter(|_| is_frequent(all));
     let pairs = names.clone().filter(|name| !moves.contains(*name) && name.contains(" at "));
     (faults, repeated.chain(pairs).cloned().collect())
 }

@@ -4,14 +4,15 @@ mod report;
 
 use crate::moves::message_of;
 use crate::pairs::attempt::{Attempt, with_unplanned};
-use crate::pairs::client_state;
 use crate::pairs::disturbance::Disturbance;
 use crate::pairs::evidence::Evidence;
 use crate::pairs::file_points::{FilePoints, row_of};
 use crate::pairs::situation::Situation;
+use crate::pairs::{calls, client_state};
 use crate::plan::Plan;
 use crate::situations::Observations;
 use raftq_common::file_operations::FilePoint;
+use raftq_common::keyword::Keyword;
 use raftq_results::stored_run::StoredRun;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -62,7 +63,13 @@ impl Coverage {
 
     /// Whether a point has had a fault, in any situation.
     pub(crate) fn has_reached(&self, point: &FilePoint, fault: Disturbance) -> bool {
-        Situation::all().any(|at| self.cell(&row_of(point, at.name()), fault).reached > 0)
+        let mut all = self.points.seen_in(&point.file).into_iter();
+        all.any(|at| self.cell(&row_of(point, at.name()), fault).reached > 0)
+    }
+
+    /// The calls of the adapter. Each has a row.
+    fn calls(&self) -> Vec<Keyword> {
+        self.rows.keys().filter_map(|row| calls::labelled(row)).collect()
     }
 
     /// How often the pairs of a row were reached, and missed.
@@ -125,7 +132,7 @@ impl Coverage {
             let Some(at) = fault_ns.or_else(|| one.situation_shown_by.begun(facts)) else {
                 continue;
             };
-            let situation = Situation::all().find(|situation| situation.name() == one.situation);
+            let situation = Situation::named([one.situation.as_str()]).pop();
             let message = situation.and_then(Situation::message).filter(|_| one.point.is_none());
             let has_come = one.situation_shown_by.is_in(facts, at)
                 && (one.point.is_some() || client_state::shows(run, &one.situation, at));

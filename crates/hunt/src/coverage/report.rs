@@ -11,15 +11,20 @@ use raftq_common::file_operations::FilePoint;
 /// Fewer tried pairs say too little about the pace.
 const TRIED_MIN: usize = 10;
 
-fn faults() -> impl Iterator<Item = Disturbance> {
-    Disturbance::all().filter(|fault| *fault != Disturbance::Trace)
-}
-
 impl Coverage {
+    fn situations(&self) -> impl Iterator<Item = Situation> + use<> {
+        Situation::all(self.calls())
+    }
+
+    fn faults(&self) -> impl Iterator<Item = Disturbance> + use<> {
+        Disturbance::all(self.calls()).filter(|fault| *fault != Disturbance::Trace)
+    }
+
     /// The pairs that the options of the hunt allow.
     fn possible(&self) -> impl Iterator<Item = (Situation, Cell)> {
-        let row = move |at: Situation| faults().map(move |fault| (at, self.cell(at.name(), fault)));
-        Situation::all()
+        let row =
+            move |at: Situation| self.faults().map(move |fault| (at, self.cell(at.name(), fault)));
+        self.situations()
             .flat_map(row)
             .filter(|(_, cell)| cell.is_tried() || cell.why_not.is_empty())
     }
@@ -33,7 +38,7 @@ impl Coverage {
         }
         let share = (100 * tried.len()).checked_div(tried.len() + open.len())?;
         let effort = |at: Situation| efforts.of(&at.goal());
-        let spent: f64 = Situation::all().map(|at| effort(at).seconds).sum();
+        let spent: f64 = self.situations().map(|at| effort(at).seconds).sum();
         let mean = spent / tried.len() as f64;
         let left: f64 = open.iter().map(|(at, _)| effort(*at).cost().unwrap_or(mean)).sum();
         let rest = if open.is_empty() || tried.len() < TRIED_MIN || spent <= 0.0 {
@@ -54,8 +59,11 @@ impl Coverage {
         );
         let with = |fault| self.points.all().filter(|it| self.has_reached(it, fault)).count();
         let seen = self.points.all().count();
-        let has_crashed =
-            |point: &FilePoint| faults().any(|it| it.is_crash() && self.has_reached(point, it));
+        let has_crashed = |point: &FilePoint| {
+            Disturbance::AT_POINTS
+                .into_iter()
+                .any(|it| it.is_crash() && self.has_reached(point, it))
+        };
         let points = format!(
             "File points: {seen} seen, {} with a crash; {} with a kill, {} with a power failure; \
              {} of their {} operations have failed",
@@ -78,18 +86,18 @@ impl Coverage {
             let faults: Vec<_> = faults.into_iter().map(Disturbance::name).collect();
             (self.runs > 0 && !rows.is_empty()).then(|| context! { title, rows, faults })
         };
-        let situations = Situation::all().map(|it| it.name().to_owned()).collect();
+        let situations = self.situations().map(|it| it.name().to_owned()).collect();
         let rows_of = |point: FilePoint| {
             let ways = Disturbance::AT_POINTS.map(|it| self.points.ways_for(&point.file, it));
             let ways = ways.concat();
-            Situation::all().filter_map(move |at| {
+            self.situations().filter_map(move |at| {
                 let is_open = ways.contains(&at);
                 Some(row_of(&point, at.name())).filter(|row| is_open || self.totals(row) != (0, 0))
             })
         };
         let points = self.points.all().flat_map(rows_of).collect();
         let all = [
-            table("Situations", situations, Disturbance::all().collect()),
+            table("Situations", situations, Disturbance::all(self.calls()).collect()),
             table("File points", points, Disturbance::AT_POINTS.into()),
         ];
         all.into_iter().flatten().collect()
@@ -126,8 +134,8 @@ mod tests {
     fn the_time_of_the_rest_follows_the_pace_so_far() {
         let (mut coverage, mut efforts) =
             (Coverage { runs: 1, ..Coverage::default() }, Efforts::default());
-        for (number, at) in Situation::all().enumerate() {
-            for fault in faults() {
+        for (number, at) in Situation::all([]).enumerate() {
+            for fault in coverage.faults() {
                 let cell = coverage.cell_mut(at.name(), fault.name());
                 match number {
                     0 => cell.reached = 1,

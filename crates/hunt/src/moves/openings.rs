@@ -11,7 +11,7 @@ use super::{
     audits, links, members, messages, nodes,
 };
 use crate::loads::Traffic::{self, Busy, Light, Usual};
-use crate::setup::{Clients, Disks, Setup};
+use crate::setup::{Clients, Disks, Members, Setup};
 use raftq_core::wire::Kind;
 use std::collections::BTreeSet;
 
@@ -135,7 +135,10 @@ pub(crate) fn all() -> Vec<Opening> {
 
 fn plain(nodes: u8, disks: Disks, traffic: Traffic, moves: Vec<Move>) -> Opening {
     let clients = Clients::Shared(traffic);
-    Opening { setup: Setup { nodes, has_snapshots: false, disks, clients }, moves }
+    Opening {
+        setup: Setup { nodes, has_snapshots: false, disks, clients, members: Members::Voters },
+        moves,
+    }
 }
 
 /// Its nodes make frequent snapshots.

@@ -1,10 +1,12 @@
 //! The faults that a node meets in a situation. A correct system survives each of them.
 
+use super::calls;
 use super::evidence::Evidence;
 use super::situation::{Scene, Situation};
 use crate::fault::Fault;
 use crate::script::Script;
 use crate::step::{Action, Event, Nodes, Packets, Step, Wait};
+use raftq_common::keyword::Keyword;
 
 /// After a cut of so many milliseconds, TCP on Linux is silent for five more seconds.
 const LONG_CUT_MS: u64 = 7_000;
@@ -35,32 +37,32 @@ pub(crate) enum Disturbance {
     Defragment,
     /// The node has fallen behind, and receives a snapshot. Only for a call that is held.
     Snapshot,
+    Call(Keyword),
 }
 
 impl Disturbance {
-    const ALL: [(Self, &'static str); 22] = [
-        (Self::Trace, "trace"),
-        (Self::Kill, "kill"),
-        (Self::PowerFailure, "power failure"),
-        (Self::FailedWrite, "failed write"),
-        (Self::TornWrite, "torn write"),
-        (Self::FailedSync, "failed sync"),
-        (Self::FullDisk, "full disk"),
-        (Self::Stop, "stop"),
-        (Self::Pause, "pause"),
-        (Self::Cut, "cut"),
-        (Self::CutWithLeader, "cut with the leader"),
-        (Self::OneWay, "one-way cut"),
-        (Self::LongCut, "long cut"),
-        (Self::Reset, "reset"),
-        (Self::Loss, "loss"),
-        (Self::Delay, "delay"),
-        (Self::SlowLink, "slow link"),
-        (Self::NewLeader, "new leader"),
-        (Self::Transfer, "transfer"),
-        (Self::Compact, "compact"),
-        (Self::Defragment, "defragment"),
-        (Self::Snapshot, "snapshot"),
+    const IN_SITUATIONS: [Self; 21] = [
+        Self::Trace,
+        Self::Kill,
+        Self::PowerFailure,
+        Self::FailedWrite,
+        Self::TornWrite,
+        Self::FailedSync,
+        Self::FullDisk,
+        Self::Stop,
+        Self::Pause,
+        Self::Cut,
+        Self::CutWithLeader,
+        Self::OneWay,
+        Self::LongCut,
+        Self::Reset,
+        Self::Loss,
+        Self::Delay,
+        Self::SlowLink,
+        Self::NewLeader,
+        Self::Transfer,
+        Self::Compact,
+        Self::Defragment,
     ];
 
     /// The faults at a file point.
@@ -75,13 +77,37 @@ impl Disturbance {
         Self::Snapshot,
     ];
 
-    /// The faults in a situation.
-    pub(crate) fn all() -> impl Iterator<Item = Self> {
-        Self::ALL.into_iter().map(|(one, _)| one).filter(|it| *it != Self::Snapshot)
+    /// The faults in a situation, for an adapter with these calls.
+    pub(crate) fn all(calls: impl IntoIterator<Item = Keyword>) -> impl Iterator<Item = Self> {
+        Self::IN_SITUATIONS.into_iter().chain(calls.into_iter().map(Self::Call))
     }
 
-    pub(crate) const fn name(self) -> &'static str {
-        Self::ALL[self as usize].1
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Trace => "trace",
+            Self::Kill => "kill",
+            Self::PowerFailure => "power failure",
+            Self::FailedWrite => "failed write",
+            Self::TornWrite => "torn write",
+            Self::FailedSync => "failed sync",
+            Self::FullDisk => "full disk",
+            Self::Stop => "stop",
+            Self::Pause => "pause",
+            Self::Cut => "cut",
+            Self::CutWithLeader => "cut with the leader",
+            Self::OneWay => "one-way cut",
+            Self::LongCut => "long cut",
+            Self::Reset => "reset",
+            Self::Loss => "loss",
+            Self::Delay => "delay",
+            Self::SlowLink => "slow link",
+            Self::NewLeader => "new leader",
+            Self::Transfer => "transfer",
+            Self::Compact => "compact",
+            Self::Defragment => "defragment",
+            Self::Snapshot => "snapshot",
+            Self::Call(call) => calls::label(call),
+        }
     }
 
     /// Whether it ends the node at once.
@@ -154,7 +180,7 @@ impl Disturbance {
         }
         // A learner may refuse all requests, and raftq makes one call at a time.
         let is_busy = scene.situation == Situation::Learner || scene.situation.is_call();
-        script.require(!(self.is_procedure() && is_busy));
+        script.require(!is_busy || !(self.is_procedure() || matches!(self, Self::Call(_))));
         let step = self.step(script, scene.node, scene.messages.clone());
         let fault = script.begin(step.optional());
         let mut evidence = Evidence::Acted(script.last_name());
@@ -175,7 +201,9 @@ impl Disturbance {
                 script.step(Step { wait: Some(Wait::For(LONG_CUT_MS)), ..Step::default() });
             }
             Self::Delay | Self::SlowLink => script.pause(3.0, 5.0),
-            Self::Reset | Self::Compact | Self::Defragment => script.pause(0.3, 0.6),
+            Self::Reset | Self::Compact | Self::Defragment | Self::Call(_) => {
+                script.pause(0.3, 0.6);
+            }
             _ => {
                 script.end(scene.cause.take());
                 script.is_starting = false;
@@ -220,6 +248,7 @@ impl Disturbance {
             Self::Loss => Action::Loss(25),
             Self::Compact => Action::Compact,
             Self::Defragment => Action::Defragment,
+            Self::Call(call) => Action::Call(call),
             Self::CutWithLeader => {
                 let side = Nodes::from_iter([node, script.name(Nodes::Leader)]);
                 return Step::on(side, Action::Cut);

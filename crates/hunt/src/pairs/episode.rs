@@ -257,10 +257,14 @@ mod tests {
         let (expected, except) = (vec![point.clone()], vec![point.clone()]);
         let errors = Aim::Errors(vec![point.clone(); 3]);
         let sweep = Aim::Sweep { fault: Disturbance::TornWrite, expected, except };
+        let call = raftq_common::keyword::Keyword::new("backup");
         let aims = |at: Situation| {
             let faults = move |it| Aim::Faults(vec![it; at.faults_at_once().min(2)]);
             let at_point = Disturbance::AT_POINTS.map(|it| Aim::at(it, point.clone()));
-            Disturbance::all().map(faults).chain(at_point).chain([sweep.clone(), errors.clone()])
+            Disturbance::all([call])
+                .map(faults)
+                .chain(at_point)
+                .chain([sweep.clone(), errors.clone()])
         };
         let mut count = 0;
         for (nodes, has_protocol) in [(1, true), (3, false), (4, true)] {
@@ -273,9 +277,11 @@ mod tests {
                 kinds: has_protocol.then(|| Kind::ALL.into()),
                 background: Harm::None,
                 workloads: ["watch", "lock"].map(String::from).into(),
+                calls: [(call, has_protocol)].into(),
                 faults: Fault::all().filter(|it| *it != Fault::Progress).collect(),
             };
-            for (at, aim) in Situation::all().flat_map(|at| aims(at).map(move |it| (at, it))) {
+            for (at, aim) in Situation::all([call]).flat_map(|at| aims(at).map(move |it| (at, it)))
+            {
                 let mut script = Script::new(&profile, 0, count);
                 write(&mut script, 0, at, aim.clone());
                 let planned = blame::family(&script.used);

@@ -58,7 +58,7 @@ impl FilePoints {
     /// The situations in which an operation was seen.
     pub(crate) fn seen_in(&self, file: &FileOperation) -> Vec<Situation> {
         let seen = self.0.iter().find(|it| it.0 == *file).map(|it| &it.1);
-        Situation::all().filter(|at| seen.is_some_and(|it| it.contains_key(at.name()))).collect()
+        Situation::named(seen.into_iter().flat_map(BTreeMap::keys).map(String::as_str))
     }
 
     /// The situations in which an operation gets a fault. What matters for a second procedure is
@@ -75,8 +75,11 @@ impl FilePoints {
     /// that has it: a recovery and a compaction may replace the same file.
     fn ways_to(&self, file: &FileOperation) -> Vec<Situation> {
         let Some((_, seen)) = self.0.iter().find(|it| it.0 == *file) else { return Vec::new() };
-        let mut ways: Vec<_> =
-            Situation::all().filter_map(|it| Some((it, seen.get(it.name())?))).collect();
+        let mut ways: Vec<_> = self
+            .seen_in(file)
+            .into_iter()
+            .filter_map(|it| Some((it, seen.get(it.name())?)))
+            .collect();
         ways.sort_by_key(|(it, own)| (own.missed / MISSES_MAX, !it.resumes()));
         let procedures = ways.iter().take_while(|(it, own)| {
             file.operation == Operation::Rename

@@ -8,10 +8,12 @@
 //! chain.rs         several on one node, without healing
 //! evidence.rs      whether a run has reached a pair;  client_state.rs  its watches and leases
 //! file_points.rs   the operations that runs have seen
+//! calls.rs         the calls that an adapter lists
 //! names.rs         what `--moves` calls them
 //! ```
 
 pub(super) mod attempt;
+pub(super) mod calls;
 pub(super) mod chain;
 pub(super) mod client_state;
 pub(super) mod disturbance;

@@ -1,5 +1,6 @@
 //! The names by which `--moves` selects pairs.
 
+use super::calls::Calls;
 use super::disturbance::Disturbance;
 use super::situation::Situation;
 
@@ -25,8 +26,9 @@ pub(crate) fn of(situation: Option<Situation>, fault: Disturbance) -> Vec<String
     released.into_iter().chain([format!("{} at {place}", fault.name())]).collect()
 }
 
-pub(crate) fn all() -> Vec<String> {
-    let row = |situation| Disturbance::all().flat_map(move |it| of(Some(situation), it));
+pub(crate) fn all(calls: &Calls) -> Vec<String> {
+    let calls = || calls.keys().copied();
+    let row = |situation| Disturbance::all(calls()).flat_map(move |it| of(Some(situation), it));
     let at_points = Disturbance::AT_POINTS.into_iter().flat_map(|it| of(None, it));
-    Situation::all().flat_map(row).chain(at_points).collect()
+    Situation::all(calls()).flat_map(row).chain(at_points).collect()
 }

@@ -1,10 +1,12 @@
 //! The situations that raftq can bring about and observe.
 
+use super::calls;
 use super::evidence::Evidence;
 use crate::fault::Fault;
 use crate::script::{ActiveStep, Script};
 use crate::step::{Action, Event, Nodes, Packets, Step};
 use crate::target_messages::{MessageTarget, depose, hand_over};
+use raftq_common::keyword::Keyword;
 use raftq_core::wire::Kind;
 
 /// For how many elections a node is away before it needs a snapshot.
@@ -32,6 +34,7 @@ pub(crate) enum Situation {
     Watch,
     Lease,
     Message(MessageTarget),
+    Call(Keyword),
 }
 
 /// A node that is ready to enter a situation, or is in it.
@@ -51,8 +54,8 @@ pub(super) struct Scene {
 }
 
 impl Situation {
-    /// Those that take the least time come first.
-    pub(crate) fn all() -> impl Iterator<Item = Self> {
+    /// Those of an adapter with these calls. Those that take the least time come first.
+    pub(crate) fn all(calls: impl IntoIterator<Item = Keyword>) -> impl Iterator<Item = Self> {
         let states = [
             Self::Follower,
             Self::Leader,
@@ -71,7 +74,17 @@ impl Situation {
             Self::Lease,
         ];
         let messages = MessageTarget::all().filter(|it| *it != MessageTarget::Of(Kind::Snapshot));
-        states.into_iter().chain(messages.map(Self::Message))
+        states
+            .into_iter()
+            .chain(messages.map(Self::Message))
+            .chain(calls.into_iter().map(Self::Call))
+    }
+
+    /// Those that have one of these names, in the same order.
+    pub(crate) fn named<'n>(names: impl IntoIterator<Item = &'n str>) -> Vec<Self> {
+        let names = Vec::from_iter(names);
+        let all = Self::all(names.iter().copied().filter_map(calls::labelled));
+        all.filter(|it| names.contains(&it.name())).collect()
     }
 
     pub(crate) fn name(self) -> &'static str {
@@ -92,6 +105,7 @@ impl Situation {
             Self::Watch => "an open watch",
             Self::Lease => "a lease",
             Self::Message(target) => target.word(),
+            Self::Call(call) => calls::label(call),
         }
     }
 
@@ -133,6 +147,7 @@ impl Situation {
     pub(crate) const fn resumes(self) -> bool {
         use Situation::{Compaction, Defragmentation, Follower, Restart, SnapshotReceiver};
         matches!(self, Follower | Restart | Compaction | Defragmentation | SnapshotReceiver)
+            || matches!(self, Self::Call(_))
     }
 
     /// Whether a node can be brought into it whatever its role is.
@@ -158,7 +173,10 @@ impl Situation {
 
     /// Whether it lasts as long as a call, which may be very short.
     pub(super) const fn is_call(self) -> bool {
-        matches!(self, Self::Compaction | Self::Defragmentation | Self::MemberChange)
+        matches!(
+            self,
+            Self::Compaction | Self::Defragmentation | Self::MemberChange | Self::Call(_)
+        )
     }
 
     /// Adds the steps that come before it.
@@ -174,7 +192,12 @@ impl Situation {
             Scene { situation, node, messages, holding_back, cause, slowed_by, evidence };
         let role = match self {
             Self::Restart | Self::Compaction | Self::Defragmentation | Self::Watch => Nodes::ONE,
-            Self::Leader | Self::DeposedLeader | Self::MemberChange | Self::Lease => Nodes::Leader,
+            Self::Call(call) if script.profile.calls.get(&call) == Some(&true) => Nodes::ONE,
+            Self::Leader
+            | Self::DeposedLeader
+            | Self::MemberChange
+            | Self::Lease
+            | Self::Call(_) => Nodes::Leader,
             Self::Transfer => script.pick(&[Nodes::Leader, Nodes::FOLLOWER]),
             Self::Message(target) => {
                 let stopped = target.stop_at(script);
@@ -265,7 +288,7 @@ impl Scene {
         let disk = Action::SlowDisk(script.rng.u64(SLOW_DISK_MS));
         let links = Action::LimitRate(script.pick(&SLOW_LINK_MBITS));
         let (action, share) = match self.situation {
-            Compaction | Defragmentation => (disk, 0.8),
+            Compaction | Defragmentation | Situation::Call(_) => (disk, 0.8),
             Restart => (disk, 0.4),
             CatchUp | SnapshotReceiver | SnapshotSender => (script.any_of(&[disk, links]), 0.4),
             _ => return,
@@ -282,6 +305,7 @@ impl Scene {
         match self.situation {
             Situation::Compaction => script.step(Step::on(self.node, Action::Compact)),
             Situation::Defragmentation => script.step(Step::on(self.node, Action::Defragment)),
+            Situation::Call(call) => script.step(Step::on(self.node, Action::Call(call))),
             Situation::MemberChange => script.step(Step::on(Nodes::FOLLOWER, Action::Replace)),
             Situation::Transfer => hand_over(script, Nodes::FOLLOWER),
             Situation::Election => self.cause = Some(depose(script, Nodes::Leader, false)),

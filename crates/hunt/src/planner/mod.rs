@@ -5,12 +5,14 @@
 //!
 //! ```text
 //! move_goals.rs  the moves that a cluster allows;  pair_goals.rs  its pairs
+//! members.rs     who votes in a run
 //! selection.rs   those that the user has asked for
 //! episode.rs     the steps for a goal
 //! scenario.rs    makes a scenario of a setup and its episodes
 //! ```
 
 mod episode;
+pub(crate) mod members;
 pub(crate) mod move_goals;
 mod pair_goals;
 mod scenario;
@@ -29,7 +31,7 @@ use crate::moves::{Move, openings};
 use crate::pairs::attempt::Attempt;
 use crate::picker::{Candidate, Efforts};
 use crate::plan::Plan;
-use crate::setup::{CLUSTERS, Setup};
+use crate::setup::{CLUSTERS, Members, Setup};
 use crate::space::Space;
 use crate::yaml;
 use episode::Episode;
@@ -48,6 +50,9 @@ const OPENINGS_ALONE: f64 = 90.0;
 
 /// One run with moves in so many begins with a power failure, and has not synced its first start.
 const FIRST_START_EVERY: usize = 50;
+
+/// One run with watchers in so many has slow ones.
+const SLOW_WATCHERS_EVERY: u8 = 4;
 
 /// The most steps of a run. Each of them puts a table with the rules of all in force.
 const STEPS: usize = STEPS_MAX / 4;
@@ -180,14 +185,22 @@ impl Planner<'_> {
     /// Half of the runs keep the usual settings, and half of those with moves the usual clients.
     fn vary(&mut self, plan: &mut Plan, rng: &mut Rng) -> Result<(), Error> {
         let Some(values) = &self.space.settings else { return Ok(()) };
+        // Each variant may have its own.
+        let adapter = Adapter::load(plan.variant())?;
         if plan.pairs.is_empty() && rng.bool() {
             loads::draw_clients(&mut plan.scenario["load"], rng);
         }
-        if rng.bool() {
+        if adapter.streams_watches() && rng.u8(..SLOW_WATCHERS_EVERY) == 0 {
+            // A call may return all data.
+            let is_large = self.space.faults.contains(&Fault::LargeValues)
+                && !plan.faults.iter().any(|faults| faults.contains(&Fault::Call));
+            loads::slow_down_watchers(&mut plan.scenario["load"], is_large);
+        }
+        // Not every system runs on one node, and no value should be blamed for that.
+        if rng.bool() || plan.nodes() == Some(1) && !self.space.has_run(1) {
             return Ok(());
         }
-        // Each variant may have its own.
-        let drawn = values.draw(&Adapter::load(plan.variant())?, self.history.efforts, rng);
+        let drawn = values.draw(&adapter, self.history.efforts, rng);
         if !drawn.is_empty() {
             plan.scenario["cluster"]["settings"] = serde_json::json!(drawn);
         }
@@ -196,10 +209,14 @@ impl Planner<'_> {
 
     /// The first setup in which any move is possible gets the run.
     fn run_with_moves(&mut self, number: usize, rng: &mut Rng) -> Option<Plan> {
-        let opening =
-            || openings::all().into_iter().nth(number).filter(|_| self.selection.has_openings());
+        let has_openings = self.selection.has_openings();
+        let opening = || openings::all().into_iter().nth(number).filter(|_| has_openings);
         let setups = (number..number + CLUSTERS.len()).map(Setup::for_moves);
-        let setups = opening().map(|opening| opening.setup).into_iter().chain(setups);
+        let first = opening().map(|opening| opening.setup).or_else(|| {
+            let members = self.draw_members(false, rng);
+            (members != Members::Voters).then(|| Setup::for_moves(number).with_members(members))
+        });
+        let setups = first.into_iter().chain(setups);
         for (tried, setup) in setups.flat_map(|setup| [setup, setup.with_disks()]).enumerate() {
             let draft = self.draft(setup, number, tried / 2);
             let mut goals = MoveGoals::new(&draft.profile, self.selection, &self.space.spent);
@@ -229,12 +246,23 @@ impl Planner<'_> {
     }
 
     fn run_with_pairs(&mut self, rng: &mut Rng) -> Option<Plan> {
+        // The first run notes which pairs are possible.
+        let drawn = (self.history.coverage.runs > 0).then(|| self.draw_members(true, rng));
+        let drawn = drawn.filter(|members| *members != Members::Voters);
+        drawn.into_iter().chain([Members::Voters]).find_map(|members| self.pairs_of(members, rng))
+    }
+
+    fn pairs_of(&mut self, members: Members, rng: &mut Rng) -> Option<Plan> {
         let number = usize::try_from(self.history.coverage.runs).unwrap_or_default();
-        let draft = self.draft(Setup::for_pairs(number, rng.bool()), number, 0);
+        let draft =
+            self.draft(Setup::for_pairs(number, rng.bool()).with_members(members), number, 0);
         let History { pending, coverage, efforts, .. } = &mut self.history;
         let spent = &self.space.spent;
+        // What only these members rule out stays open.
+        let mut copy = (members != Members::Voters).then(|| coverage.clone());
+        let noted = copy.as_mut().unwrap_or(coverage);
         let mut goals =
-            PairGoals::new(&draft.profile, self.selection, spent, coverage, pending.clone());
+            PairGoals::new(&draft.profile, self.selection, spent, noted, pending.clone());
         goals.has_chains = self.selection.only.is_empty() && self.space.place == loads::Place::Own;
         let most = if goals.needs_trace() { TRACE_EPISODES_MAX } else { usize::MAX };
         let count = self.measured.episodes.min(most);

@@ -158,6 +158,7 @@ mod tests {
             kinds,
             background: Harm::None,
             workloads: BTreeSet::new(),
+            calls: [].into(),
             faults,
         }
     }

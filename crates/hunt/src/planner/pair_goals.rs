@@ -110,7 +110,9 @@ impl<'s> PairGoals<'s> {
                 }
                 is_possible
             };
-        let pairs = Situation::all().flat_map(|at| Disturbance::all().map(move |it| (at, it)));
+        let calls = || profile.calls.keys().copied();
+        let pairs = Situation::all(calls())
+            .flat_map(|at| Disturbance::all(calls()).map(move |it| (at, it)));
         let pairs = pairs.filter(|&(at, fault)| {
             let is_needed = wants_points && fault == Disturbance::Trace;
             let why_not = obstacle(profile, at, Aim::Faults(vec![fault]));
@@ -262,7 +264,9 @@ impl<'s> PairGoals<'s> {
         let turns = |it: &AtPoint| self.turns(&it.row, it.fault);
         let is_known = |it: &AtPoint| self.coverage.has_reached(&it.point, it.fault);
         all.sort_by_cached_key(|it| {
-            (turns(it), it.fault as u16 + missed(it) / 2, missed(it), is_known(it), rank(&it.point))
+            let crashes = (0..).zip(Disturbance::AT_POINTS);
+            let order: u16 = crashes.filter(|one| one.1 == it.fault).map(|one| one.0).sum();
+            (turns(it), order + missed(it) / 2, missed(it), is_known(it), rank(&it.point))
         });
         let first = *all.first()?;
         let (situation, fault) = (first.situation, first.fault);
@@ -289,8 +293,8 @@ impl Goals for PairGoals<'_> {
     }
 
     fn candidates(&self) -> Vec<Candidate<PairGoal>> {
-        let situations =
-            Situation::all().filter_map(|at| Some((PairGoal::Faults(at), self.weight(at)?)));
+        let situations = Situation::all(self.profile.calls.keys().copied())
+            .filter_map(|at| Some((PairGoal::Faults(at), self.weight(at)?)));
         let stage = |it: &AtPoint| match self.turns(&it.row, it.fault) {
             0 => usize::from(it.fault != Disturbance::Kill),
             _ => 2,
@@ -367,6 +371,7 @@ mod tests {
             kinds: None,
             background: Harm::None,
             workloads: [].into(),
+            calls: [].into(),
             faults: Fault::all().filter(|it| *it != Fault::Defragment).collect(),
         }
     }

@@ -1,7 +1,7 @@
 //! Makes a scenario of a setup and its episodes.
 
 use super::episode::Episode;
-use super::{Measured, Planner};
+use super::{Measured, Planner, members};
 use crate::attempts::{Reachability, SNAPSHOT};
 use crate::fault::{Fault, Needs};
 use crate::loads::{Loads, Place, Traffic};
@@ -9,14 +9,14 @@ use crate::pairs::attempt::Attempt;
 use crate::pairs::situation::send_snapshot;
 use crate::plan::Plan;
 use crate::script::{ClusterProfile, Script};
-use crate::setup::{Clients, Disks, Setup};
+use crate::setup::{Clients, Disks, Members, Setup};
 use crate::space::Space;
 use crate::step::{self, Action, Effect, Nodes, Step};
 use crate::survivable::{Harm, drop_checks_of_calm};
 use fastrand::Rng;
 use raftq_common::host_fault::FileSystem;
 use raftq_core::wire::Kind;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 /// A run that has no episodes yet.
 pub(super) struct Draft {
@@ -47,6 +47,12 @@ impl Draft {
         if setup.clients == Clients::PerNode {
             faults.remove(&Fault::Progress);
         }
+        if let Members::WithOther(state) = setup.members {
+            plan.scenario["cluster"]["members"] = json!({ members::OTHER: state.word() });
+            members::restrict(&mut faults, state);
+        }
+        let others = plan.scenario["cluster"]["members"].as_object().map_or(0, Map::len);
+        let voters = plan.nodes().unwrap_or(3) - others as u64;
         plan.stretches = reach.stretches(plan.variant());
         if space.leaves_snapshots_to_others(plan.variant()) {
             plan.stretches.insert(SNAPSHOT.into(), 0);
@@ -54,7 +60,7 @@ impl Draft {
         // A system that recovers in time has had several chances to elect a leader.
         let election_ms = measured.election_ms.unwrap_or(space.recovery_ms / 20);
         let profile = ClusterProfile {
-            nodes: plan.nodes().unwrap_or(3),
+            nodes: voters,
             election_ms: election_ms.min(space.recovery_ms / 4),
             is_measured: measured.election_ms.is_some(),
             stretches: plan.stretches.clone(),
@@ -62,6 +68,7 @@ impl Draft {
             kinds: space.has_protocol.then(|| measured.kinds.clone()),
             background: Harm::of_rules(&plan.scenario),
             workloads: space.loads.iter().flat_map(Loads::further_workloads).collect(),
+            calls: space.calls.clone(),
             faults,
         };
         Self { setup, number, plan, profile }
@@ -104,7 +111,13 @@ impl Draft {
         }
         self.plan.scenario["load"] = if self.setup.clients == Clients::PerNode {
             let needs_locks = self.plan.pairs.iter().any(Attempt::needs_locks);
-            loads.of_pairs((number, needs_locks), profile, response_ms)
+            // A learner has clients, too.
+            let nodes = self.plan.nodes().unwrap_or(profile.nodes);
+            loads.of_pairs(
+                (number, needs_locks),
+                &ClusterProfile { nodes, ..profile.clone() },
+                response_ms,
+            )
         } else {
             let has_snapshots = profile.stretch(SNAPSHOT) > 0;
             loads.of_run((number, traffic, has_snapshots), profile.election_ms, response_ms)

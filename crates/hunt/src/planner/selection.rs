@@ -1,7 +1,7 @@
 //! The moves and pairs that the user has asked for.
 
 use crate::moves::{self, openings};
-use crate::pairs;
+use crate::pairs::{self, calls::Calls};
 use raftq_common::Error;
 use raftq_common::text::shown;
 
@@ -25,10 +25,10 @@ impl MoveSelection {
     }
 
     /// Refuses words that are in the name of no move or pair.
-    pub(crate) fn check(&self) -> Result<(), Error> {
+    pub(crate) fn check(&self, calls: &Calls) -> Result<(), Error> {
         let moves = moves::all().into_iter().chain([openings::at_start()]);
         let (moves, pairs): (Vec<_>, _) =
-            (moves.map(|one| one.name).collect(), pairs::names::all());
+            (moves.map(|one| one.name).collect(), pairs::names::all(calls));
         let is_known = |part| moves.iter().chain(&pairs).any(|name| is_named(name, part));
         self.only.iter().find(|part| !is_known(part)).map_or(Ok(()), |part| {
             let (part, names) = (shown(part), moves.join(", "));

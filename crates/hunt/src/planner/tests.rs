@@ -105,7 +105,7 @@ fn shrink_reads_the_faults_from_an_episode_that_the_hunt_has_planned() {
 
 #[test]
 fn each_planned_run_is_a_valid_scenario_that_a_correct_raft_survives() {
-    let (mut chains, mut settings) = (0, 0);
+    let (mut chains, mut settings, mut seen) = (0, 0, BTreeSet::new());
     for (seed, name) in (0..6).zip(["etcd", "hashicorp", "openraft"].iter().cycle()) {
         let mut rng = Rng::with_seed(seed);
         let mut space = Space::of_adapter(name, &[]).expect("a space");
@@ -113,7 +113,7 @@ fn each_planned_run_is_a_valid_scenario_that_a_correct_raft_survives() {
         space.faults.extend(Fault::all().filter(|it| it.needs() == crate::fault::Needs::Root));
         space.faults.retain(|_| seed < 3 || rng.u8(..5) > 0);
         let hunt = Hunt { has_find: true, rng, ..Hunt::new(space, &[]) };
-        for plan in hunt.take(10) {
+        for plan in hunt.take(14) {
             let scenario = yaml::load(&plan.scenario).expect("it is valid");
             let adapter = scenario.load_adapter().expect("its adapter");
             scenario.check_adapter(&adapter).expect("it fits");
@@ -125,9 +125,22 @@ fn each_planned_run_is_a_valid_scenario_that_a_correct_raft_survives() {
             };
             chains += plan.pairs.windows(2).filter(|two| is_chain(two)).count();
             settings += scenario.settings.len();
+            seen.extend(scenario.member_states().map(|(_, state)| state.word()));
+            let text = plan.scenario.to_string();
+            seen.extend(["call", "watch_pause"].into_iter().filter(|it| text.contains(it)));
         }
     }
     assert!(chains > 10 && settings > 10, "{chains} chains, {settings} settings");
+    assert_eq!(seen, ["call", "demoted", "learner", "removed", "watch_pause"].into());
+}
+
+#[test]
+fn a_single_node_comes_up_and_an_invariant_can_be_left_out() {
+    let mut hunt = Hunt::embedded(&["end all nodes"]);
+    hunt.space.leave_out_invariant("one_vote");
+    let plan = hunt.take(20).find(|plan| plan.nodes() == Some(1)).expect("such a run");
+    let protocol = yaml::load(&plan.scenario).expect("it is valid").protocol.expect("its own");
+    assert_eq!(protocol.json()["unchecked"], json!(["one_vote"]));
 }
 
 #[test]

@@ -72,6 +72,7 @@ impl TableLines {
                 max_rate: 20_000,
                 optional_nodes: 0,
                 learners: 0,
+                removed: 0,
                 absent_voters: 0,
                 requires_steady_state: false,
                 unattributed: Unattributed::Accept,

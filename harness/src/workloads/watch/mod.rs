@@ -39,6 +39,13 @@ const WATCH_FOR: Setting = Setting {
     unit: Unit::Duration,
     default: 1_000_000_000,
 };
+/// The setting of slow watchers.
+pub const WATCH_PAUSE: Setting = Setting {
+    key: "watch_pause",
+    about: "Every second watch is not read for this long after it was opened.",
+    unit: Unit::Duration,
+    default: 0,
+};
 
 /// Changes keys, watches their changes, and reads them at a revision.
 #[derive(Debug)]
@@ -53,7 +60,7 @@ const DESCRIPTION: Description = Description {
         expected,
     },
     mix: &[(Write, 6), (Remove, 2), (Read, 2), (COMPACT, 0)],
-    settings: &[WATCHERS, WATCH_FOR],
+    settings: &[WATCHERS, WATCH_FOR, WATCH_PAUSE],
     observers: Some((&WATCHERS, &WATCH_FOR)),
     is_exclusive: true,
     check: CheckName::of_workload("watch"),

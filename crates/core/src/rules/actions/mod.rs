@@ -6,6 +6,7 @@
 
 mod accept;
 mod breakpoint;
+mod call;
 mod chance;
 mod corrupt;
 mod cut;
@@ -124,7 +125,7 @@ const OF_PACKETS: &[Grammar] = &[
 ];
 
 fn grammars() -> impl Iterator<Item = &'static Grammar> {
-    OF_PACKETS.iter().chain(host_faults::GRAMMARS)
+    OF_PACKETS.iter().chain([&call::GRAMMAR]).chain(host_faults::GRAMMARS)
 }
 
 impl Action {

@@ -1,6 +1,7 @@
 //! Actions on nodes.
 
 use super::host_faults::HostAction;
+use raftq_common::keyword::Keyword;
 use serde::{Deserialize, Serialize};
 
 /// Actions on a node: on its process, and on its membership of the cluster.
@@ -44,6 +45,8 @@ pub enum ProcessAction {
     Upgrade,
     /// A rolling restart with the first release.
     Downgrade,
+    /// A request that its adapter lists under this name.
+    Call(Keyword),
     /// A fault of its host.
     Host(HostAction),
 }
@@ -81,9 +84,17 @@ impl ProcessAction {
     /// A crash after which the disk has only what was synced.
     pub const POWER_FAILURE: Self = Self::Host(HostAction::PowerFailure);
 
-    /// All of both kinds.
+    /// One for each name.
     pub fn each() -> impl Iterator<Item = Self> {
-        Self::ALL.into_iter().chain(HostAction::ALL.iter().copied().map(Self::Host))
+        let of_hosts = HostAction::ALL.iter().copied().map(Self::Host);
+        Self::ALL.into_iter().chain([Self::Call(Keyword::new(""))]).chain(of_hosts)
+    }
+
+    /// Whether it is a request that leaves the process and the members alone, and is repeated if a
+    /// fault interrupts it.
+    #[must_use]
+    pub const fn is_maintenance(self) -> bool {
+        matches!(self, Self::Compact | Self::Defragment | Self::Call(_))
     }
 
     /// Whether the node's host is gone, so that no packet passes until it is started again.
@@ -127,6 +138,7 @@ impl ProcessAction {
             Self::Promote => "promote",
             Self::Upgrade => "upgrade",
             Self::Downgrade => "downgrade",
+            Self::Call(_) => "call",
             Self::Host(action) => action.name(),
         }
     }

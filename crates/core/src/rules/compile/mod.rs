@@ -140,6 +140,7 @@ pub(super) fn table(
         nodes: nodes.clone(),
         optional_nodes,
         learners,
+        removed: 0,
         absent_voters: 0,
         requires_steady_state: file.require_steady_state,
         seed,

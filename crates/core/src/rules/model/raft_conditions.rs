@@ -229,6 +229,8 @@ pub struct ResolvedSides {
     pub choice: u64,
     /// The nodes that do not count for `minority` and `majority`.
     pub learners: NodeBits,
+    /// The nodes that no word means.
+    pub left_out: NodeBits,
 }
 
 /// The senders and receivers that result from [`OpenSides`].

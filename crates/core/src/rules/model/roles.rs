@@ -135,7 +135,8 @@ impl OpenSet {
     /// no nodes.
     #[must_use]
     pub fn bits(&self, meant: &ResolvedSides, all: Bits) -> Bits {
-        let (named, all) = (self.named & (all | self.clients), all & !self.clients);
+        let (named, all) =
+            (self.named & (all | self.clients), all & !self.clients & !meant.left_out);
         let one = |node: Option<NodeId>| node.map_or(0, |node| all & (1 << node.0));
         let word = |open: &OpenWord| match (open.word, meant.leader) {
             (RoleWord::Candidate, _) => one(meant.candidate),

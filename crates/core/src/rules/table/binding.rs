@@ -106,7 +106,8 @@ impl Table {
     /// What words mean while this node leads.
     #[must_use]
     pub fn roles(&self, leader: Option<NodeId>, choice: u64) -> ResolvedSides {
-        ResolvedSides { leader, choice, learners: self.learners, ..ResolvedSides::default() }
+        let (learners, left_out) = (self.learners, self.removed);
+        ResolvedSides { leader, choice, learners, left_out, ..ResolvedSides::default() }
     }
 }
 
@@ -143,7 +144,8 @@ impl Fault {
     ) -> Vec<NodeId> {
         let Some(words) = &self.words else { return self.nodes.clone() };
         let (meant, nodes) = (table.roles(Some(leader), choice), table.nodes.len());
-        let bits = draws.drawn(words, leader, table).bits(&meant, all(nodes));
+        let among = all(nodes) & !table.immune_to(self.action);
+        let bits = draws.drawn(words, leader, table).bits(&meant, among);
         (0..to_u16(nodes)).filter(|node| bits & (1 << node) != 0).map(NodeId).collect()
     }
 }

@@ -68,6 +68,9 @@ pub struct Table {
     /// The nodes that have no vote.
     #[serde(default)]
     pub learners: NodeBits,
+    /// The nodes that were removed before the first fault. No word means them.
+    #[serde(default)]
+    pub removed: NodeBits,
     /// The number of voters that are none of the nodes, because they are down.
     #[serde(default)]
     pub absent_voters: u32,
@@ -252,7 +255,10 @@ impl Fault {
     /// Its action with the settings, for people.
     #[must_use]
     pub fn does(&self) -> String {
-        let settings = self.host.as_ref().and_then(|fault| fault.get().shown());
+        let settings = match self.action {
+            ProcessAction::Call(name) => Some(name.to_string()),
+            _ => self.host.as_ref().and_then(|fault| fault.get().shown()),
+        };
         self.action.name().to_owned() + &settings.map_or(String::new(), |it| format!(" ({it})"))
     }
 }
@@ -316,8 +322,14 @@ impl Table {
         Membership {
             absent: self.absent_voters,
             quorums,
-            ..Membership::of(members & !self.learners)
+            ..Membership::of(members & !self.learners & !self.removed)
         }
+    }
+
+    /// The nodes to which this action cannot be done.
+    #[must_use]
+    pub fn immune_to(&self, action: ProcessAction) -> NodeBits {
+        self.removed | if action == ProcessAction::Transfer { self.learners } else { 0 }
     }
 
     /// The names of these nodes.

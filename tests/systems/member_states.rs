@@ -1,0 +1,81 @@
+//! Runs in which a node is no voter, the calls that an adapter lists, and slow watchers.
+
+use raftq_testkit::experiment::{Ran, run_text};
+use std::fs;
+
+const BRIEF: &str = "warm_up: 200ms\nsettle: 200ms\nrecovers_within: 30s\n";
+
+/// Needs two of three voters at a time, and restarts all nodes.
+const STEPS: &str = "load: { workload: set, clients: 4, rate: 40, timeout: 300ms }
+steps:
+  - { between: [minority, rest], do: cut, expect: commit, within: 30s }
+  - heal
+  - { node: random follower, do: transfer, until: done }
+  - { node: any, do: kill, for: 100ms }
+  - heal
+";
+
+fn run(adapter: &str, state: &str) -> Ran {
+    let cluster =
+        format!("cluster: {{ adapter: '{adapter}', nodes: 4, members: {{ n1: {state} }} }}");
+    let ran = run_text(&format!("{cluster}\n{STEPS}{BRIEF}"), &[]);
+    assert_eq!(ran.code, Some(0), "{}", ran.said());
+    ran
+}
+
+fn log(ran: &Ran, node: &str) -> String {
+    fs::read_to_string(ran.out.join(format!("nodes/{node}.log"))).expect("a log")
+}
+
+#[test]
+fn a_learner_stays_one_through_faults_and_healing() {
+    let ran = run("etcd:quick", "learner");
+    let last =
+        log(&ran, "n2").lines().rfind(|it| it.contains("switched to conf")).map(str::to_owned);
+    assert!(last.is_some_and(|it| it.contains("learners=(")), "{}", ran.said());
+    assert!(ran.detail("rejoins").contains("all members (4)"), "{}", ran.said());
+}
+
+#[test]
+fn a_demoted_node_keeps_its_data_and_a_removed_one_is_not_started_again() {
+    let ran = run("hashicorp:quick", "demoted");
+    assert!(log(&ran, "n1").contains("Suffrage:Nonvoter ID:n1"), "{}", log(&ran, "n1"));
+    assert!(!log(&ran, "n1").contains("added to the cluster"));
+    let ran = run("embedded", "removed");
+    assert!(ran.detail("rejoins").contains("all members (3)"), "{}", ran.said());
+}
+
+#[test]
+fn a_call_of_the_adapter_is_made_and_an_unknown_one_is_refused() {
+    let scenario = |name: &str| {
+        let load = "load: { workload: register, clients: 2, rate: 20 }";
+        let steps = format!("steps: [{{ node: n2, do: {{ call: {name} }}, until: done }}]");
+        run_text(&format!("cluster: {{ adapter: 'etcd:quick' }}\n{load}\n{steps}\n{BRIEF}"), &[])
+    };
+    let ran = scenario("backup");
+    let has_sent = |node| log(&ran, node).contains("sent database snapshot");
+    assert_eq!(
+        (ran.code, has_sent("n1"), has_sent("n2")),
+        (Some(0), false, true),
+        "{}",
+        ran.said()
+    );
+    let ran = scenario("restore");
+    assert!(ran.code == Some(4) && ran.said().contains("needs `restore`"), "{}", ran.said());
+}
+
+#[test]
+fn a_slow_watcher_takes_longer_and_still_gets_its_events() {
+    let load = "{ workload: watch, rate: 50, watchers: 2, watch_for: 300ms, watch_pause: 1s }";
+    let text = format!("cluster: {{ adapter: 'etcd:quick' }}\nload: {load}\nlasts: 3s\n{BRIEF}");
+    let ran = run_text(&text, &[]);
+    assert_eq!(ran.check("watch"), "holds", "{}", ran.said());
+    let file = fs::read_dir(&ran.out).expect("the run").flatten().map(|it| it.path());
+    let file = file.filter(|it| it.to_string_lossy().contains("history")).min().expect("a history");
+    let calls = raftq_harness::workloads::read_history(&file).expect("it is valid").calls;
+    let is_slow = |it: &raftq_harness::history::Call| {
+        let took = it.end.unwrap_or(0).saturating_sub(it.begin);
+        it.f.word() == "watch" && it.done && took > 1_000_000_000
+    };
+    assert!(calls.iter().any(is_slow), "{}", ran.said());
+}
