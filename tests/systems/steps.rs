@@ -138,6 +138,26 @@ fn clients_only_read_or_only_write_if_a_step_says_so() {
 }
 
 #[test]
+fn a_short_wait_ends_only_if_its_event_cannot_come() {
+    // Each of the first three would outlast the test.
+    let steps = "  - { let: { a: random 2 }, node: a, do: kill }
+  - { name: first, until: commit, within: 1h }
+  - { name: second, until: { from: a }, within: 1h }
+  - { name: third, until: disk_held, within: 1h }
+  - { name: fourth, end: all, until: commit, within: 1h }
+  - { name: fifth, node: random follower, do: kill, until: commit, within: 1h }
+short_waits: true\n";
+    let ran = run(&with_steps(steps), &[]);
+    assert_eq!(ran.code, Some(0), "{}", ran.said());
+    for words in ["\"first\" no commit", "\"second\" no message", "\"third\" no disk_held"] {
+        assert!(ran.said().contains(words), "{}", ran.said());
+    }
+    for words in ["\"fourth\" commit came", "\"fifth\" commit came"] {
+        assert!(ran.said().contains(words), "{}", ran.said());
+    }
+}
+
+#[test]
 fn a_burst_stays_with_a_leader_that_is_cut_off() {
     let steps = "  - { until: commit }
   - { between: [leader, rest], do: hold }

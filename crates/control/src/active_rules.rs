@@ -108,6 +108,7 @@ impl<'a> ActiveRules<'a> {
             held: counters.totals.held.get(),
             has_no_messages: cx.has_no_messages(),
             committed_since: self.controller.awaits_commit().filter(has_committed),
+            exited: judge.as_ref().map_or(0, |judge| judge.exited()),
             is_out_of_time: judge.as_ref().is_some_and(|judge| judge.is_over()),
         };
         self.handle(cx, Input::Observed(observed, &counters));

@@ -89,6 +89,8 @@ pub struct Observed {
     pub has_no_messages: bool,
     /// A write was acknowledged that was sent at this time or later.
     pub committed_since: Option<Nanos>,
+    /// The nodes of an experiment that have exited by themselves, and were not started again.
+    pub exited: NodeBits,
     /// Whether a hunt wants no further episode.
     pub is_out_of_time: bool,
 }

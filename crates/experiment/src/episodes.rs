@@ -10,6 +10,7 @@ use raftq_common::Error;
 use raftq_common::check::CheckName;
 use raftq_common::clock::{now, pause, since};
 use raftq_common::time::Nanos;
+use raftq_core::membership::NodeBits;
 use raftq_core::rules::table::steps::LoadChange;
 use raftq_harness::check::{Budget, Verdict};
 use raftq_harness::clients::{Gate, Sessions, Successes};
@@ -252,6 +253,10 @@ impl Episodes {
 impl Judge for Episodes {
     fn has_committed(&self, since: Nanos) -> bool {
         self.successes.any_since(since.saturating_sub(self.epoch.into()).0)
+    }
+
+    fn exited(&self) -> NodeBits {
+        self.cluster.exited_nodes()
     }
 
     fn is_over(&self) -> bool {

@@ -8,8 +8,8 @@ use std::path::Path;
 /// `*` stands for all other keys.
 const ORDER: &str = "about find cluster adapter seed load workload name violates end let on in \
                      node between from to via where message do * warm_up phases rules \
-                     optional_steps steps rounds at after until expect within for every times \
-                     lasts settle checks optional";
+                     optional_steps short_waits steps rounds at after until expect within for \
+                     every times lasts settle checks optional";
 
 pub(super) fn text(scenario: &Value) -> String {
     let mut scenario = scenario.clone();

@@ -51,6 +51,11 @@ pub trait Judge: Send + Sync {
     /// Compares the nodes without a write. The result and `stop` are as for `heal`.
     fn compare(&self, stop: &AtomicBool) -> Result<(), String>;
 
+    /// The nodes that have exited by themselves, and were not started again.
+    fn exited(&self) -> NodeBits {
+        0
+    }
+
     /// Whether no further episode is wanted.
     fn is_over(&self) -> bool;
 }

@@ -62,7 +62,7 @@ fn fault_keys() -> Vec<Key> {
             "rules",
             &json!({ "oneOf": [typed("string"), of_rule_file("rules")] }),
             "The rules, or the path of a rule file relative to the scenario. With a path, \
-             `groups`, `nodes`, `phases`, `steps`, `rounds`, `optional_steps` and \
+             `groups`, `nodes`, `phases`, `steps`, `rounds`, `optional_steps`, `short_waits` and \
              `require_steady_state` belong in that file. Default: no rules.",
         ),
         key(
@@ -90,6 +90,12 @@ fn fault_keys() -> Vec<Key> {
             "optional_steps",
             &typed("boolean"),
             "Whether it is enough that one of the steps acts. Default: each has to.",
+        ),
+        key(
+            "short_waits",
+            &typed("boolean"),
+            "Whether a wait ends as soon as the nodes that its event needs are down. Default: \
+             `false`.",
         ),
         key(
             "require_steady_state",

@@ -4,6 +4,7 @@ use super::expected_exits::Excuse;
 use crate::Result;
 use crate::error::Context;
 use nix::sys::epoll::{Epoll, EpollCreateFlags, EpollEvent, EpollFlags};
+use raftq_core::membership::NodeBits;
 use std::fmt;
 use std::os::fd::OwnedFd;
 use std::path::Path;
@@ -82,6 +83,8 @@ pub(super) struct Deaths {
 #[derive(Default)]
 struct Inner {
     all: Vec<Death>,
+    /// The nodes that were not started since their death.
+    exited: NodeBits,
     on_death: Option<OnDeath>,
     on_start: Option<OnStart>,
     on_spawn: Option<OnSpawn>,
@@ -107,6 +110,7 @@ impl Deaths {
         if let Some(notify) = &inner.on_death {
             notify(&death);
         }
+        inner.exited |= 1 << death.node;
         inner.all.push(death);
     }
 
@@ -141,7 +145,11 @@ impl Deaths {
 
     /// Reports a change after it happened, or before it for a start.
     pub(super) fn changed(&self, change: &Change) {
-        if let Some(notify) = &self.inner().on_change {
+        let mut inner = self.inner();
+        if change.to == ChangedTo::Started {
+            inner.exited &= !(1 << change.node);
+        }
+        if let Some(notify) = &inner.on_change {
             notify(change);
         }
     }
@@ -164,6 +172,14 @@ impl Deaths {
     fn inner(&self) -> MutexGuard<'_, Inner> {
         // Ignores lock poisoning: the list is complete even if a callback panicked.
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl super::Cluster {
+    /// The nodes that have ended unexpectedly, and were not started again. It waits for no node.
+    #[must_use]
+    pub fn exited_nodes(&self) -> NodeBits {
+        self.deaths.inner().exited
     }
 }
 

@@ -3,8 +3,10 @@
 //!
 //! All steps up to the next one that waits change one table, so they come into force with the same
 //! packet. `waits.rs` has what they wait for, and `acted.rs` whether they had an effect.
+//! `short_waits.rs` ends a wait whose event cannot come.
 
 mod acted;
+mod short_waits;
 mod waits;
 
 use super::activation::{Activation, Binding, Cause, End, Plan, State, Target};
@@ -103,6 +105,9 @@ impl Sequence {
     /// When to look again.
     pub(super) fn poll_at(&self, t: Nanos) -> Option<Nanos> {
         let next = self.waiting.as_ref().map_or(t + waits::POLL, |it| it.poll_at(t));
+        // No event reports that a node has exited.
+        let soon = short_waits::has_short_waits(&self.file).then_some(t + waits::EXIT_POLL);
+        let next = soon.map_or(next, |soon| soon.min(next));
         self.done_at.is_none().then_some(next)
     }
 

@@ -19,6 +19,9 @@ pub(super) const POLL: Nanos = Nanos::from_millis(4);
 /// The same for a commit, which the probe notices only every 50 ms.
 const COMMIT_POLL: Nanos = Nanos::from_millis(12);
 
+/// The same for a node that exits.
+pub(super) const EXIT_POLL: Nanos = Nanos::from_millis(100);
+
 /// If the time of a hunt is over after a wait that took longer, the remaining steps are left out.
 const LONG_WAIT: Nanos = Nanos::from_secs(5);
 
@@ -29,6 +32,8 @@ pub(super) struct Waiting {
     wait: Wait,
     since: Nanos,
     until: Nanos,
+    /// The nodes from which a packet is awaited.
+    senders: NodeBits,
     /// When a packet has ended it, with its sender and its receiver.
     reached: Option<(Nanos, [NodeBits; 2])>,
     /// Since when its rules are known to apply. An earlier write may have passed before them.
@@ -39,7 +44,7 @@ pub(super) struct Waiting {
 impl Waiting {
     fn new(t: Nanos, step: Option<usize>, wait: Wait, limit: Nanos) -> Self {
         let (reached, in_force_at, healed) = (None, None, None);
-        Self { step, wait, since: t, until: t + limit, reached, in_force_at, healed }
+        Self { step, wait, since: t, until: t + limit, senders: 0, reached, in_force_at, healed }
     }
 
     pub(super) fn for_healing(t: Nanos) -> Self {
@@ -115,11 +120,13 @@ impl Controller {
 
     pub(super) fn begin_waiting(&mut self, index: usize, step: &Step) {
         let Some(wait) = step.wait.clone() else { return };
-        let mut limit = step.within.unwrap_or(WAITING_MAX);
+        let (mut limit, mut senders) = (step.within.unwrap_or(WAITING_MAX), 0);
         match &wait {
             Wait::Packet(rule, sides) => {
                 let links = sides.links(&self.steps.bindings(step, u64::MAX));
                 limit = if links.is_empty() { Nanos::ZERO } else { limit };
+                let ends = links.iter().map(|link| link.ends(self.file.nodes.len()));
+                senders = ends.fold(0, |all, (from, _)| all | 1 << from.0);
                 self.begin_rule(*rule, links, None);
             }
             &Wait::Event(rule, event) => {
@@ -134,7 +141,8 @@ impl Controller {
             Wait::Time | Wait::Done | Wait::Commit { .. } => {}
         }
         self.steps.last_wait = Some(index);
-        self.steps.waiting = Some(Waiting::new(self.t, Some(index), wait, limit));
+        self.steps.waiting =
+            Some(Waiting { senders, ..Waiting::new(self.t, Some(index), wait, limit) });
     }
 
     /// Whether no step waits any more. Ends the one that has waited long enough.
@@ -211,7 +219,8 @@ impl Controller {
                     && self.observed.committed_since >= waiting.in_force_at
             }
         };
-        (came || self.t >= waiting.until || self.steps.is_stopped).then_some(came)
+        let is_over = self.t >= waiting.until || self.is_in_vain(&waiting.wait, waiting.senders);
+        (came || is_over || self.steps.is_stopped).then_some(came)
     }
 
     /// Whether the lasting fault of a step, or its compaction, is not done on all its nodes.

@@ -146,6 +146,7 @@ impl Planner<'_> {
         drop_checks_of_calm(scenario);
         (scenario["steps"], scenario["rounds"], scenario["lasts"]) =
             (steps.into(), Value::Null, Value::Null);
+        scenario["short_waits"] = true.into();
         scenario["seed"] = rng.u32(..).into();
         draft.choose_disk(self.space);
         if let Some(loads) = &self.space.loads {

@@ -73,6 +73,7 @@ impl<'c, 's, 'l> Compiler<'c, 's, 'l> {
             return sink.push(wrong.at(rounds.span).field("rounds").help(help));
         }
         self.steps.are_optional = file.optional_steps;
+        self.steps.have_short_waits = file.short_waits;
         let (errors, mut again) = (sink.errors(), Sink::default());
         for (i, entry) in file.steps.iter().cycle().take(total).enumerate() {
             let (number, round) = (i % file.steps.len() + 1, i / file.steps.len() + 1);

@@ -31,6 +31,7 @@ pub(super) use super::values::{At, Named, NodeSet, Range, Times};
 /// processing of a packet. A packet that reaches the end of the rules is accepted.
 #[derive(Clone, Debug, Default, JsonSchema)]
 #[schemars(deny_unknown_fields)]
+#[expect(clippy::struct_excessive_bools, reason = "they are keys of the file")]
 pub(super) struct RuleFile {
     /// The nodes of the cluster. Can be left out if they are given with `--cluster FILE`.
     pub(super) cluster: Option<Cluster>,
@@ -63,6 +64,9 @@ pub(super) struct RuleFile {
     /// Whether it is enough that one of the steps acts. Default: each has to.
     #[schemars(with = "Option<bool>")]
     pub(super) optional_steps: bool,
+    /// Whether a wait ends as soon as the nodes that its event needs are down. Default: `false`.
+    #[schemars(with = "Option<bool>")]
+    pub(super) short_waits: bool,
     /// Whether raftq refuses to take the majority from a degraded cluster, and lets each fault wait
     /// until the members are back. Default: it only warns.
     #[schemars(with = "Option<bool>")]

@@ -28,6 +28,7 @@ pub const FILE_KEYS: &[&str] = &[
     "steps",
     "rounds",
     "optional_steps",
+    "short_waits",
     "require_steady_state",
     "probe",
 ];

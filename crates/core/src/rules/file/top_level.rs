@@ -49,6 +49,9 @@ fn rules_and_steps(reader: &mut Reader<'_>, object: &Object<'_>) -> RuleFile {
             Some(written) => written.value,
             None => reader.source.is_some_and(is_from_earlier_hunt),
         },
+        short_waits: reader
+            .field(object, "short_waits", Reader::boolean)
+            .is_some_and(|it| it.value),
         ..RuleFile::default()
     }
 }

@@ -37,6 +37,9 @@ pub struct Steps {
     /// Whether it is enough that one of them acts.
     #[serde(default)]
     pub are_optional: bool,
+    /// Whether a wait ends as soon as its event can no longer come.
+    #[serde(default)]
+    pub have_short_waits: bool,
 }
 
 /// One step. Its parts take effect in this order.
