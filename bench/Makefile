@@ -1,6 +1,6 @@
 # Builds the C program that `bench/run` compares with raftq.
 CFLAGS ?= -O2 -g
-CFLAGS += -std=gnu11 -Wall -Wextra -Werror -pthread
+CFLAGS += -std=gnu23 -Wall -Wextra -Werror -pthread
 OUT ?= ../target/bench
 
 $(OUT)/accept_all: accept_all.c

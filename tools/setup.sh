@@ -8,9 +8,9 @@
 #   test       what `make test` needs
 #   etcd       etcd of this machine's release
 #   user       the systems that the shipped adapters start (the default)
-#   go, java   what `raftq get` builds with: a current Go; a JDK and Maven. dev includes both
+#   go, java   only checks what `raftq get` builds with: Go; a JDK and Maven. dev includes both
 #   long       test and user, and nextest, which runs the long tests
-#   dev        long, and what all tests and lints need: a browser, promtool, npm, podman (no image is
+#   dev        long, and what all tests and lints need: a browser, promtool, podman (no image is
 #              downloaded), ssh with a server that is not started, linters, the clients' packages
 #   labs       dev, Docker and Kubernetes
 #   get-NAME   only lists a system that `raftq get` is going to download after the build
@@ -42,12 +42,11 @@ wanted() {
             programs="$programs procps:ps curl:curl"
             ;;
         user) programs="$programs e2fsprogs:mkfs.ext4 python3:python3" ;;
-        java) programs="$programs default-jdk-headless:javac maven:mvn" ;;
         long) programs="$programs tshark:tshark" ;;
         dev)
-            programs="$programs chromium:chromium chromium-driver:chromedriver npm:npm"
+            programs="$programs chromium:chromium chromium-driver:chromedriver"
             programs="$programs podman:podman runc:runc openssh-client:ssh dropbear-bin:dropbearkey"
-            programs="$programs shellcheck:shellcheck openssl:openssl golang-go:go lld:ld.lld"
+            programs="$programs shellcheck:shellcheck openssl:openssl lld:ld.lld"
             programs="$programs haproxy:haproxy bindfs:bindfs btrfs-progs:mkfs.btrfs"
             ;;
         bare | stock) programs="$programs mmdebstrap:mmdebstrap e2fsprogs:mkfs.ext4" ;;
@@ -58,7 +57,7 @@ wanted() {
             programs="$programs rpm:rpmbuild mmdebstrap:mmdebstrap umoci:umoci jq:jq xz-utils:xz"
             programs="$programs gcc-aarch64-linux-gnu:aarch64-linux-gnu-gcc"
             ;;
-        --list | cargo | etcd | go | labs | sid | get-* | find-* | fuzz | mutants | etcd-mutants) ;;
+        --list | cargo | etcd | go | java | labs | sid | get-* | find-* | fuzz | mutants | etcd-mutants) ;;
         *) die "setup: there is no group \`$group\`; the top of tools/setup.sh lists them." ;;
         esac
     done
@@ -77,16 +76,39 @@ missing() {
     ! wants bench || pkg-config --exists libnetfilter_queue 2>/dev/null || echo libnetfilter-queue-dev
 }
 
-# Distributions have older compilers, with which the build fails with an unhelpful message.
+# is_at_least VERSION NEEDED
+is_at_least() { [ "$(printf '%s\n' "$1" "$2" | sort -V | head -n 1)" = "$2" ]; }
+
+# need NAME NEEDED HOW COMMAND...: COMMAND prints the version of a tool that setup does not install.
+# Distributions have older ones, with which a build fails with an unhelpful message.
+need() {
+    name=$1 needed=$2 how=$3
+    shift 3
+    version=$(as_user "$@" 2>/dev/null | grep -oE '[0-9]+(\.[0-9]+)*' | head -n 1) || version=
+    [ -n "$version" ] || die "setup: $1 is not installed; $name $needed or newer is needed." "$how"
+    is_at_least "$version" "$needed" ||
+        die "setup: $name $needed or newer is needed, and this $1 is $version." "$how"
+}
+
 need_cargo() {
-    needed=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
-    how="Install it with rustup; if rustup is already installed: rustup update stable"
-    # For example "cargo 1.89.0 (...)"; empty without cargo, or if rustup has no toolchain.
-    version=$(as_user cargo --version 2>/dev/null | cut -d' ' -f2) || version=
-    [ -n "$version" ] || die "setup: cargo is not installed; Rust $needed or newer is needed." "$how"
-    oldest=$(printf '%s\n' "$needed" "${version%%-*}" | sort -V | head -n 1)
-    [ "$oldest" = "$needed" ] ||
-        die "setup: Rust $needed or newer is needed, and this cargo is $version." "$how"
+    need Rust "$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)" \
+        "Install it with rustup; if rustup is already installed: rustup update stable" cargo --version
+}
+
+in_path='Install it, and put it into the PATH.'
+
+need_go() {
+    need Go "$(sed -n 's/^go //p' adapters/*/*/go.mod | sort -V | tail -n 1)" "$in_path" go env GOVERSION
+}
+
+need_java() {
+    release=$(sed -n 's/.*<maven.compiler.release>\([0-9]*\).*/\1/p' adapters/*/server/pom.xml)
+    need Java "$(echo "$release" | sort -V | tail -n 1)" "$in_path" javac --version
+    need Maven 3.10 "$in_path" mvn --batch-mode --version
+}
+
+need_node() {
+    need Node.js "$(sed -n 's/.*"node": ">=\(.*\)".*/\1/p' web/package.json)" "$in_path" node --version
 }
 
 # Building it takes minutes, so conda-forge's build is used where micromamba is installed.
@@ -94,24 +116,14 @@ need_nextest() {
     needed=$(sed -n 's/^nextest-version = "\(.*\)"/\1/p' .config/nextest.toml)
     version=$(PATH="$PWD/.tools/nextest/bin:$PATH" as_user cargo nextest --version 2>/dev/null |
         sed -n '1s/^cargo-nextest \([0-9.]*\).*/\1/p')
-    [ "$(printf '%s\n' "$needed" "$version" | sort -V | head -n 1)" != "$needed" ] || return 0
+    ! is_at_least "$version" "$needed" || return 0
     can_use_conda nextest && from_conda nextest cargo-nextest && return
     plan .tools/nextest "cargo-nextest, compiled by cargo in some minutes" && return
     say "setup: compiling cargo-nextest into .tools/nextest"
-    # Without optimisation and its updater it builds faster. The latest release needs a newer Rust.
+    # Without optimisation and its updater it builds faster.
     as_user env -u RUSTC_WORKSPACE_WRAPPER CARGO_PROFILE_DEV_DEBUG=false CARGO_INCREMENTAL=0 \
         CARGO_PROFILE_DEV_DEBUG_ASSERTIONS=false cargo install --debug --locked --root .tools/nextest \
-        --no-default-features --features default-no-update cargo-nextest@0.9.114
-}
-
-# Current releases of etcd need a later Go than distributions have.
-need_go() {
-    needed=$(sed -n 's/^go //p' adapters/*/*/go.mod | sort -V | tail -n 1)
-    version=$(PATH="$PWD/.tools/go/bin:$PATH" as_user go env GOVERSION 2>/dev/null) || version=
-    [ "$(printf '%s\n' "$needed" "${version#go}" | sort -V | head -n 1)" != "$needed" ] || return 0
-    can_use_conda go || die "setup: Go $needed or newer is needed, and this machine has ${version:-none}." \
-        "Put it into the PATH. On x86-64, setup installs it by itself if there is micromamba."
-    from_conda go Go
+        --no-default-features --features default-no-update cargo-nextest
 }
 
 # QEMU is only unpacked: installing it can remove a qemu-utils of another version.
@@ -127,7 +139,6 @@ need_qemu() {
 
 fill_tools() {
     if wants stock; then need_qemu; fi
-    if wants go; then need_go; fi
     if wants etcd; then adapters/etcd/setup.sh own; fi
     if wants user; then
         for script in adapters/*/setup.sh; do "$script"; done
@@ -178,6 +189,12 @@ if wants --list; then
     exit
 fi
 need_cargo
+if wants go; then need_go; fi
+if wants java; then need_java; fi
+if wants dev; then
+    need_node
+    need Python 3.15 "$in_path" python3 --version
+fi
 
 RAFTQ_SETUP_PLAN=$(mktemp)
 export RAFTQ_SETUP_PLAN

@@ -77,6 +77,8 @@ node:
     # 1.4.0 reads private fields of Throwable and ArrayList.
     - --add-opens=java.base/java.lang=ALL-UNNAMED
     - --add-opens=java.base/java.util=ALL-UNNAMED
+    # For RocksDB.
+    - --enable-native-access=ALL-UNNAMED
     # The defaults, unless a run chooses `settings`.
     - -DmaxEntriesSize={{ settings.maxEntriesSize | default(1024) }}
     - -DmaxByteCountPerRpc={{ settings.maxByteCountPerRpc | default(131072) }}

@@ -110,7 +110,7 @@ impl Load {
         let mut packets = Vec::new();
         while let Some(packet) = reader.next_packet() {
             let packet = packet?;
-            packets.extend(tcp(Nanos(to_u64(packet.timestamp.as_nanos())), &packet.data));
+            packets.extend(tcp(Nanos(to_u64(packet.timestamp().as_nanos())), packet.data()));
         }
         let ends = |packet: &Packet| (packet.src.min(packet.dst), packet.src.max(packet.dst));
         let turns = tcp_flags::SYN | tcp_flags::FIN | tcp_flags::RST;

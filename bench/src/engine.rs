@@ -306,7 +306,7 @@ impl Running {
     }
 
     fn complaint(&self) -> String {
-        self.child.as_ref().map(Child::complaint).unwrap_or_default()
+        self.child.as_ref().map_or_default(Child::complaint)
     }
 
     /// Ends the engine as a user would, and returns its output.

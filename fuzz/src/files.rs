@@ -50,7 +50,7 @@ pub fn scenario(data: &[u8]) {
 pub fn adapter(data: &[u8]) {
     let loaded = with_file("yaml", data, |path| Adapter::load(&path.display().to_string()));
     if let Err(error) = loaded {
-        assert!(!error.to_string().is_empty());
+        assert_ne!(error.to_string(), "");
     }
 }
 

@@ -19,7 +19,7 @@ pub fn tcp(data: &[u8]) {
     // The sequence number of the next output byte; unknown until the first segment.
     let mut position: Option<u32> = None;
     let (mut seq, mut at) = (0x7fff_ff00_u32, Nanos::ZERO);
-    for chunk in data.chunks_exact(6) {
+    for chunk in data.as_chunks::<6>().0 {
         let step = i16::from_le_bytes([chunk[0], chunk[1]]);
         // Distances far outside the window are rare, but possible.
         let step = if chunk[2] & 0x80 == 0 { i32::from(step) } else { i32::from(step) << 16 };
@@ -42,7 +42,7 @@ pub fn tcp(data: &[u8]) {
             match piece {
                 Piece::Gap(len) => *next = next.wrapping_add(to_u32(len)),
                 Piece::Bytes { bytes, .. } => {
-                    assert!(!bytes.is_empty());
+                    assert_ne!(bytes, b"");
                     for byte in bytes {
                         assert_eq!(*byte, byte_at(*next), "out of place at {next}");
                         *next = next.wrapping_add(1);

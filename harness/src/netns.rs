@@ -266,7 +266,7 @@ fn add_v6(space: &Namespace, addr: &str, device: &str) -> Result<()> {
 }
 
 fn mtu(options: BridgeOptions) -> String {
-    options.mtu.map(|mtu| format!(" mtu {mtu}")).unwrap_or_default()
+    options.mtu.map_or_default(|mtu| format!(" mtu {mtu}"))
 }
 
 fn host(i: usize) -> u8 {

@@ -264,7 +264,7 @@ pub(crate) fn end_of(path: &Path) -> io::Result<Vec<u8>> {
 }
 
 fn read_lossy(path: &Path) -> String {
-    fs::read(path).map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).unwrap_or_default()
+    fs::read(path).map_or_default(|bytes| String::from_utf8_lossy(&bytes).into_owned())
 }
 
 /// Starts a child that dies with its owner, in the namespace of the calling thread.

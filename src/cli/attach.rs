@@ -345,7 +345,7 @@ fn perform(
     let is_described = table.protocol.is_some_and(|it| it.quirks.is_described);
     let session = open(args, &inputs, &table, found.as_ref())?;
     let allows = args.target.allows;
-    let foreign = Arc::new(fleet.as_ref().map(Fleet::foreign).unwrap_or_default());
+    let foreign = Arc::new(fleet.as_ref().map_or_default(Fleet::foreign));
     let host = baseline.host(args, Arc::clone(&foreign), &table);
     let reach = allows.permission().map_or(Reach::Nothing, |_| foreign_reach(&table.nodes));
     let host = Some(Hosted { host: Arc::new(host), reach });

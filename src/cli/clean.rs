@@ -15,7 +15,6 @@ pub(super) struct CleanArgs {
 }
 
 /// Cleans, and prints what was removed.
-#[must_use]
 pub(super) fn run(args: &CleanArgs) -> ExitCode {
     let report = match clean_all() {
         Ok(report) => report,

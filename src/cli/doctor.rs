@@ -43,7 +43,6 @@ pub(super) struct DoctorArgs {
 }
 
 /// Runs the checks. Returns 0 if raftq can work on this host, else 5.
-#[must_use]
 pub(super) fn run(args: &DoctorArgs) -> ExitCode {
     if args.allow_user_namespaces {
         return apparmor::install().map_or_else(

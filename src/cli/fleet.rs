@@ -119,7 +119,7 @@ impl FleetArgs {
         if access.urls == [kubernetes::URL] {
             // Nothing has been started or changed yet.
             access = kubernetes::access().unwrap_or_else(|error| {
-                super::failed(&error);
+                let _ = super::failed(&error);
                 std::process::exit(ENVIRONMENT.into())
             });
         }
@@ -315,7 +315,7 @@ pub(super) fn set_up(command: &SetupCommand) -> ExitCode {
 /// The options for a fleet whose server `up` has started.
 fn options(access: &Access) -> String {
     let key = access.signing_key.as_ref();
-    let key = key.map(|key| format!("--fleet-signing-key {} ", key.display())).unwrap_or_default();
+    let key = key.map_or_default(|key| format!("--fleet-signing-key {} ", key.display()));
     match access.prefix.as_str() {
         PREFIX => format!("{key}--fleet nats://{access}"),
         prefix => format!("{key}--fleet nats://{access} --fleet-prefix {prefix}"),

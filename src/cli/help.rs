@@ -81,7 +81,7 @@ fn with_examples(command: Command, parent: &str) -> Command {
     if examples.is_empty() {
         return command;
     }
-    let before = command.get_after_help().map(|text| format!("{text}\n\n")).unwrap_or_default();
+    let before = command.get_after_help().map_or_default(|text| format!("{text}\n\n"));
     let text = format!("{before}Example:\n  {}", examples.join("\n  "));
     command.after_help(text).mut_subcommands(|it| with_examples(it, &words))
 }
@@ -113,7 +113,7 @@ mod tests {
     fn each_command_has_an_example_that_is_understood() {
         let root = command();
         for one in shown(&root).flat_map(|it| shown(it).chain([it])) {
-            let after = one.get_after_help().map(ToString::to_string).unwrap_or_default();
+            let after = one.get_after_help().map_or_default(ToString::to_string);
             assert!(after.contains("Example:"), "{}", one.get_name());
         }
         for example in EXAMPLES {

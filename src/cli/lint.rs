@@ -68,7 +68,6 @@ pub(super) struct LintArgs {
 }
 
 /// Prints tables to stdout and diagnostics to stderr. Returns 0, or 4 if a file has an error.
-#[must_use]
 pub(super) fn run(args: &LintArgs) -> ExitCode {
     if args.schema {
         return print(&rules::schema(), false);

@@ -140,7 +140,6 @@ pub fn command() -> clap::Command {
 }
 
 /// The command's entry.
-#[must_use]
 pub fn main() -> ExitCode {
     let mut logger = env_logger::Builder::from_env(Env::default().default_filter_or("warn"));
     if std::env::var_os("RUST_LOG").is_none() {

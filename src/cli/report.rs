@@ -147,8 +147,7 @@ fn lost_since_report(directory: &Path) -> Option<String> {
 pub(super) fn around(directory: &Path, result: &str) -> String {
     let story = raftq_report::read_story(directory);
     let color = color::color(&io::stdout());
-    let lead =
-        story.as_ref().map(|story| raftq_report::lead::text(story, color)).unwrap_or_default();
+    let lead = story.as_ref().map_or_default(|story| raftq_report::lead::text(story, color));
     match story.and_then(|story| raftq_report::write(&story, directory, None)) {
         Ok(path) => format!("{lead}{result}  report    {}\n", path.display()),
         Err(why) => {

@@ -144,7 +144,7 @@ fn without_the_wire_roles_are_what_nodes_said_when_they_were_asked() {
     let directory = copy(RUN);
     fs::remove_file(directory.path().join("wire.jsonl")).expect("it was there");
     let story = story(directory.path());
-    assert!(story.messages.at.is_empty());
+    assert_eq!(story.messages.at, [] as [i64; 0]);
     let leads = |node: &raftq_report::story::NodeLane| {
         node.roles.iter().any(|span| span.role == "leader" && span.term.is_some())
     };

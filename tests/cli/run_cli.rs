@@ -138,7 +138,10 @@ fn what_the_adapter_does_not_offer_is_refused_before_anything_starts() {
     let message = refused(&scenario("{ name: shrink, node: n1, do: compact }"));
     let why = "the rule `shrink` needs `compact`, which the adapter etcd does not offer";
     assert!(message.contains(why), "{message}");
-    assert!(message.contains("`admin` section") && message.contains("optional: true"), "{message}");
+    assert!(
+        message.contains("`admin` or `calls`") && message.contains("optional: true"),
+        "{message}"
+    );
 }
 
 #[test]

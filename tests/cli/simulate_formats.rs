@@ -1,14 +1,14 @@
 //! The same packets in other files: pcap and pcapng, other link types, other clocks, cut short. And
 //! files that cannot be read: each error names the packet and a solution.
 
-use pcap_file::pcap::{PcapHeader, PcapReader, PcapWriter, RawPcapPacket};
+use pcap_file::DataLink;
+use pcap_file::pcap::{PcapHeader, PcapReader, PcapTsResolution, PcapWriter, RawPcapPacket};
 use pcap_file::pcapng::PcapNgWriter;
 use pcap_file::pcapng::blocks::enhanced_packet::EnhancedPacketBlock;
 use pcap_file::pcapng::blocks::interface_description::{
-    InterfaceDescriptionBlock, InterfaceDescriptionOption,
+    InterfaceDescriptionBlock, InterfaceDescriptionOption, InterfaceTsResolution,
 };
 use pcap_file::pcapng::blocks::simple_packet::SimplePacketBlock;
-use pcap_file::{DataLink, TsResolution};
 use std::borrow::Cow;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -36,7 +36,7 @@ fn frames() -> Vec<Frame> {
     let mut frames = Vec::new();
     while let Some(packet) = reader.next_packet() {
         let packet = packet.expect("a packet");
-        frames.push(Frame { at: packet.timestamp, bytes: packet.data.into_owned() });
+        frames.push(Frame { at: packet.timestamp(), bytes: packet.data().to_vec() });
     }
     frames
 }
@@ -86,7 +86,7 @@ impl Lab {
         let header = PcapHeader {
             datalink: DataLink::from(link),
             snaplen: cut as u32,
-            ts_resolution: TsResolution::NanoSecond,
+            ts_resolution: PcapTsResolution::NanoSecond,
             ..PcapHeader::default()
         };
         let file = File::create(self.path(name)).expect("a temporary file");
@@ -105,19 +105,16 @@ impl Lab {
         }
     }
 
-    /// Writes a pcapng file whose times are in units of 10^-`resolution` s.
-    fn pcapng(&self, name: &str, resolution: Option<u8>) {
+    fn pcapng(&self, name: &str, resolution: Option<InterfaceTsResolution>) {
         let file = File::create(self.path(name)).expect("a temporary file");
         let mut writer = PcapNgWriter::new(file).expect("a header");
         let mut interface = InterfaceDescriptionBlock::new(DataLink::ETHERNET, 0);
         interface.options.extend(resolution.map(InterfaceDescriptionOption::IfTsResol));
         writer.write_pcapng_block(interface).expect("an interface");
-        let unit = 10_u128.pow(9 - u32::from(resolution.unwrap_or(6)));
         for Frame { at, bytes } in frames() {
             let packet = EnhancedPacketBlock {
                 interface_id: 0,
-                // The crate writes this number of nanoseconds unchanged, whatever the unit.
-                timestamp: Duration::from_nanos((at.as_nanos() / unit) as u64),
+                timestamp: at,
                 original_len: bytes.len() as u32,
                 data: Cow::Owned(bytes),
                 options: Vec::new(),
@@ -154,7 +151,7 @@ fn the_same_packets_are_judged_alike_in_every_file() {
     lab.pcap("null.pcap", 0, 65_535, |frame| behind(&[2, 0, 0, 0], frame));
     lab.pcap("loop.pcap", 108, 65_535, |frame| behind(&[0, 0, 0, 2], frame));
     lab.pcap("padded.pcap", 1, 65_535, |frame| [frame, &[0; 6]].concat());
-    lab.pcapng("nanoseconds.pcapng", Some(9));
+    lab.pcapng("nanoseconds.pcapng", Some(InterfaceTsResolution::NANO));
     lab.pcapng("microseconds.pcapng", None);
     for other in [
         "raw.pcap",
@@ -248,7 +245,7 @@ fn files_that_cannot_be_read_are_refused_at_their_packet() {
 fn damaged_files_never_panic() {
     let lab = Lab::new();
     lab.pcap("whole.pcap", 1, 65_535, <[u8]>::to_vec);
-    lab.pcapng("whole.pcapng", Some(9));
+    lab.pcapng("whole.pcapng", Some(InterfaceTsResolution::NANO));
     lab.rules(&RULES.replace("do:", "optional: true, do:"));
     for name in ["whole.pcap", "whole.pcapng"] {
         let whole = fs::read(lab.path(name)).expect("the capture");
@@ -269,7 +266,7 @@ fn damaged_files_never_panic() {
             {
                 Ok(capture) => capture,
                 Err(unread) => {
-                    assert!(!unread.message.is_empty());
+                    assert_ne!(unread.message, "");
                     continue;
                 }
             };

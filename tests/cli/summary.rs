@@ -151,7 +151,7 @@ fn a_check_is_a_test_case_and_evidence_is_its_text() {
     for check in ["linearizable", "durable", "recovers", "invariants", "rules", "run"] {
         assert_eq!(case_of(&held, check).0, "passed", "{check}");
     }
-    assert_eq!(held.timestamp.expect("a start").to_rfc3339(), "2026-11-27T02:00:00.500+00:00");
+    assert_eq!(held.timestamp, Some("2026-11-27T02:00:00.500+00:00".parse().expect("a time")));
     let of = |name: &str| held.properties.iter().find(|one| one.name.as_str() == name);
     let value = |name: &str| of(name).unwrap_or_else(|| panic!("no {name}")).value.as_str();
     assert_eq!((value("seed"), value("adapter"), value("nodes")), ("7", "embedded", "3"));

@@ -122,7 +122,7 @@ fn an_open_connection_is_ended_only_by_a_rst() {
             let mut raftq = Raftq::attach(&net, &rules("host_unreachable"), &["--json"]);
             raftq.await_active("no");
             network::await_more(&mut asker, What::TimedOut, 2, network::now_us());
-            assert!(numbers(&asker.events(), What::Failed).is_empty());
+            assert_eq!(numbers(&asker.events(), What::Failed), [] as [u32; 0]);
             raftq.reload(&rules("tcp_reset"));
             await_errno(&mut asker, sockets::RESET);
             let ending = raftq.interrupt();

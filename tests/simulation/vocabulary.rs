@@ -50,7 +50,7 @@ pub(crate) enum Harm {
 }
 
 /// Each action, and the first of `signals`, `containers` and `run` that allows it.
-pub(crate) const NODE_ACTIONS: [(&str, Harm, Mode); 26] = [
+pub(crate) const NODE_ACTIONS: [(&str, Harm, Mode); 27] = [
     ("pause", Harm::Pauses, Mode::Signals),
     ("kill", Harm::Ends, Mode::Signals),
     ("{ cpu: 10% }", Harm::Impairs, Mode::Signals),
@@ -73,6 +73,7 @@ pub(crate) const NODE_ACTIONS: [(&str, Harm, Mode); 26] = [
     ("transfer", Harm::Instant, Mode::Run),
     ("compact", Harm::Instant, Mode::Run),
     ("defragment", Harm::Instant, Mode::Run),
+    ("{ call: backup }", Harm::Instant, Mode::Run),
     ("add learner", Harm::Instant, Mode::Run),
     ("promote", Harm::Instant, Mode::Run),
     ("upgrade", Harm::Instant, Mode::Run),

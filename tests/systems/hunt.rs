@@ -178,7 +178,7 @@ fn a_hunt_that_goes_on_runs_the_plans_that_had_no_result() {
     // Three runs start, and the first violation ends the others.
     must_say(at, "hunt s.yaml --first -j3 --out h", 1, "violated: ");
     let before = unfinished();
-    assert!(!before.is_empty());
+    assert_ne!(before, [] as [Value; 0]);
     must_say(at, "hunt s.yaml --first -j1 --out h", 1, "going on after run");
     let after = unfinished();
     assert!(after.len() < before.len() && before.ends_with(&after), "{before:?} {after:?}");

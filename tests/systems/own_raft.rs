@@ -12,11 +12,11 @@ const TUTORIAL: &str = include_str!("../../docs/own-raft.md");
 /// The blocks of the tutorial: the text before each, its language, and its contents.
 fn blocks() -> Vec<(&'static str, &'static str, &'static str)> {
     let parts: Vec<&str> = TUTORIAL.split("```").collect();
-    let block = |pair: &[&'static str]| {
+    let block = |pair: &[&'static str; 2]| {
         let (language, text) = pair[1].split_once('\n').expect("a block");
         (pair[0], language, text)
     };
-    parts.chunks_exact(2).map(block).collect()
+    parts.as_chunks::<2>().0.iter().map(block).collect()
 }
 
 fn file(n: usize) -> &'static str {

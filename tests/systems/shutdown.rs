@@ -173,7 +173,7 @@ impl OnTerminal {
             let n = terminal.read(&mut buffer).expect("raftq says something");
             shown.extend_from_slice(&buffer[..n]);
         }
-        assert!(!lab.changes().is_empty());
+        assert_ne!(lab.changes(), [""; 0]);
     }
 
     fn await_end(&mut self) -> Option<i32> {
@@ -340,7 +340,7 @@ fn ctrl_z_again_and_again() {
         assert_eq!(lab.changes(), Vec::<String>::new());
         raftq.signal(Signal::SIGCONT);
         raftq.await_line("active again", n);
-        assert!(!lab.changes().is_empty());
+        assert_ne!(lab.changes(), [""; 0]);
     }
     raftq.end_by(Signal::SIGINT, Some(2), &lab);
 }

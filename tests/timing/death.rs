@@ -120,7 +120,7 @@ fn killed_together_with_its_guardian_and_cleaned() {
     );
     other.await_line("attached to", 1);
     let standing = others.changes();
-    assert!(!standing.is_empty());
+    assert_ne!(standing, [""; 0]);
     for _ in 0..deaths() {
         let mut raftq = scene.attach();
         // It is stopped first, since it could start a new guardian in between.
@@ -184,7 +184,7 @@ fn stopped_from_the_terminal_and_continued() {
         wait_for("a write without delay", SOON, STEP, undisturbed).expect("nothing is delayed");
         raftq.signal(Signal::SIGCONT);
         raftq.await_line("active again", 1);
-        assert!(!lab.changes().is_empty());
+        assert_ne!(lab.changes(), [""; 0]);
         scene.see_delay();
         raftq.signal(Signal::SIGINT);
         // The delay should have been active all the time, and was not.

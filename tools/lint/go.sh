@@ -3,7 +3,7 @@
 set -eu
 cd "$(dirname "$0")/../.."
 # With the settings of `raftq get`, both use the same compiled dependencies.
-export PATH="$PWD/.tools/go/bin:$PATH" CGO_ENABLED=0
+export CGO_ENABLED=0
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 

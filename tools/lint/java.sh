@@ -10,7 +10,7 @@ class_path() {
     list="$PWD/.tools/linters-java/$(sha256sum <"$1" | cut -c -16)"
     if [ ! -s "$list" ] || ! tr : '\0' <"$list" | xargs -0 ls >/dev/null 2>&1; then
         MAVEN_OPTS="${MAVEN_OPTS:-} $quick" mvn --batch-mode --quiet --file "$1" "-Dmdep.outputFile=$list" \
-            org.apache.maven.plugins:maven-dependency-plugin:3.8.1:build-classpath >&2 || return
+            org.apache.maven.plugins:maven-dependency-plugin:3.11.0:build-classpath >&2 || return
     fi
     cat "$list"
 }

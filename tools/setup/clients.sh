@@ -9,7 +9,6 @@ cd "$(dirname "$0")/../.."
 # shellcheck source=/dev/null
 . tools/packages.sh
 
-has go golang-go
 has git git
 has curl curl
 # The python3 in the PATH may be in a home directory that other users cannot enter.

@@ -297,10 +297,8 @@ impl Core {
     }
 
     fn index_known(&mut self, context: &[u8], index: u64) {
-        let words: Vec<u64> = context
-            .chunks_exact(8)
-            .map(|word| u64::from_be_bytes(word.try_into().expect("eight bytes")))
-            .collect();
+        let words: Vec<u64> =
+            context.as_chunks().0.iter().copied().map(u64::from_be_bytes).collect();
         match words.as_slice() {
             [id, life, number] if (*id, *life) == (self.id, self.life) => {
                 self.pending.indexed(*number, index);

@@ -8,7 +8,7 @@
 
   <properties>
     <system.version>4.4.0</system.version>
-    <maven.compiler.release>17</maven.compiler.release>
+    <maven.compiler.release>25</maven.compiler.release>
   </properties>
 
   <dependencies>

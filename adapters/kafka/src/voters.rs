@@ -24,7 +24,7 @@ pub(crate) struct Voter {
 
 /// Only the leader lists any.
 pub(crate) fn list(connection: &mut Connection) -> Result<Vec<Voter>, Failure> {
-    Ok(describe_quorum(connection)?.map(|it| voters(&it.current_voters)).unwrap_or_default())
+    Ok(describe_quorum(connection)?.map_or_default(|it| voters(&it.current_voters)))
 }
 
 fn voters(all: &[ReplicaState]) -> Vec<Voter> {

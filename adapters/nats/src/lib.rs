@@ -33,7 +33,6 @@ use tokio::task::LocalSet;
 const CONNECT_MAX: Duration = Duration::from_secs(2);
 
 /// Serves raftq until its input ends.
-#[must_use]
 pub fn main() -> ExitCode {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let served = runtime.and_then(|runtime| LocalSet::new().block_on(&runtime, serve()));

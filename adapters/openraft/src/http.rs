@@ -21,6 +21,7 @@ use tokio::net::TcpListener;
 use tokio::time::{sleep, timeout};
 
 use crate::admin::Admin;
+use crate::append::AppendResponse;
 use crate::id::Id;
 use crate::kv::Command;
 use crate::network::{RECEIVER, SnapshotRequest};
@@ -99,7 +100,9 @@ impl Server {
     async fn peer(&self, call: (&str, &str), body: &[u8]) -> Response {
         match call {
             ("POST", "/vote") => ok(&self.raft.vote(from_slice(body)?).await),
-            ("POST", "/append") => ok(&self.raft.append_entries(from_slice(body)?).await),
+            ("POST", "/append") => {
+                ok(&self.raft.append_entries(from_slice(body)?).await.map(AppendResponse::from))
+            }
             ("POST", "/transfer") => ok(&self.raft.handle_transfer_leader(from_slice(body)?).await),
             ("POST", "/snapshot") => {
                 let SnapshotRequest { vote, snapshot } = from_slice(body)?;

@@ -1,6 +1,9 @@
 //! Starts one node of a key-value server that runs on openraft.
 
+#![expect(clippy::unused_async_trait_impl, reason = "the traits of openraft are async throughout")]
+
 mod admin;
+mod append;
 mod http;
 mod id;
 mod join;

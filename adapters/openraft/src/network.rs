@@ -13,7 +13,7 @@ use hyper_util::rt::TokioIo;
 use openraft::errors::{RPCError, RaftError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::RPCOption;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::type_config::alias::{SnapshotOf, VoteOf};
@@ -23,6 +23,7 @@ use serde::{Deserialize, Serialize};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
+use crate::append::Sent;
 use crate::id::Id;
 use crate::kv::Keys;
 use crate::store::Snapshot;
@@ -81,7 +82,7 @@ impl Peer {
         };
         let request = Request::post(path)
             .header(HOST, address.to_string())
-            .header(RECEIVER, self.id.map(String::from).unwrap_or_default())
+            .header(RECEIVER, self.id.map_or_default(String::from))
             .header(CONTENT_TYPE, "application/json")
             .body(Full::from(body))?;
         sender.ready().await?;
@@ -118,8 +119,10 @@ impl RaftNetworkV2<Types> for Peer {
         &mut self,
         request: AppendEntriesRequest<Types>,
         _: RPCOption,
-    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
-        Ok(self.call("/append", request).await.map_err(unreachable)?)
+    ) -> Result<AppendResult<Types>, RPCError<Types>> {
+        let sent = Sent::of(&request);
+        let response = self.call("/append", request).await.map_err(unreachable)?;
+        Ok(sent.result(&response).ok_or_else(|| unreachable("a conflict with no entry"))?)
     }
 
     async fn vote(

@@ -104,7 +104,6 @@ impl Guardian {
 }
 
 /// The guardian process itself: `raftq guardian`, started by raftq only.
-#[must_use]
 pub fn main() -> ExitCode {
     match guard() {
         Ok(()) => ExitCode::SUCCESS,

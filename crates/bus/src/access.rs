@@ -63,7 +63,7 @@ impl Access {
         let plain = |part| percent_decode_str(part).decode_utf8_lossy();
         Ok(self.servers()?.iter().find_map(|server| {
             let first = plain(server.username()?).into_owned();
-            Some(first + "\n" + &server.password().map(plain).unwrap_or_default())
+            Some(first + "\n" + &server.password().map_or_default(plain))
         }))
     }
 

@@ -12,7 +12,7 @@ use raftq_results::facts::Fact;
 
 /// The indices of these nodes.
 pub(super) fn each(nodes: NodeBits) -> impl Iterator<Item = usize> {
-    (0..(NodeBits::BITS - nodes.leading_zeros()) as usize).filter(move |i| nodes & 1 << i != 0)
+    (0..nodes.bit_width() as usize).filter(move |i| nodes & 1 << i != 0)
 }
 
 impl Controller {

@@ -32,7 +32,6 @@ pub enum Healing {
 
 impl Controller {
     /// The record of each rule of the table in force, in its order.
-    #[must_use]
     pub fn packet_rules(&self) -> impl ExactSizeIterator<Item = &Record> {
         self.tables.in_force.entries.iter().map(|entry| &self.records[entry.id])
     }

@@ -120,7 +120,7 @@ fn feed(decoder: &mut dyn Decoder, way: Way, bytes: &[u8], at_once: usize) {
                     need = len;
                 }
                 Step::Lost(why) | Step::Mismatch(why) => {
-                    assert!(!why.is_empty());
+                    assert_ne!(why, "");
                     decoder.lose(way);
                     lost = true;
                 }

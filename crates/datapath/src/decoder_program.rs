@@ -86,7 +86,7 @@ impl Process {
         })?;
         let stderr = result.recv().map_err(io::Error::other)?.map_err(io::Error::other)?;
         let (said, last_words) = bounded(1);
-        spawn(move || _ = said.send(stderr.map(end_of).unwrap_or_default()))?;
+        spawn(move || _ = said.send(stderr.map_or_default(end_of)))?;
         let (socket, busy) = (BufReader::new(socket), is_live.then(Default::default));
         Ok(Self { socket, last_words, busy, failure: None, refusal: None, _alive: alive })
     }

@@ -227,7 +227,7 @@ impl PacketPath<'_> {
             self.parcels.free(slot);
             return (Reply::DROP, Fate::Overflowed);
         }
-        let delay = Some(keep.due.saturating_sub(self.now)).filter(|_| keep.due < Nanos::MAX);
+        let delay = (keep.due < Nanos::MAX).then(|| keep.due.saturating_sub(self.now));
         (Reply::KEEP, Fate::Held(delay))
     }
 

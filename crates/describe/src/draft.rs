@@ -216,7 +216,7 @@ pub(super) fn listed(shapes: &[Shape]) -> String {
             text,
             "{:>6} x {name}{response}{kind}\n         {}",
             samples.len(),
-            fullest.map(example).unwrap_or_default()
+            fullest.map_or_default(example)
         );
     }
     text

@@ -216,11 +216,8 @@ pub(super) fn recognize(recording: &Recording) -> Result<String, Error> {
     };
     let has = |bytes: &[u8], text: &[u8]| bytes.windows(text.len()).any(|window| window == text);
     let is_value = |format: Format, bytes: &[u8]| {
-        let ends = starts
-            .iter()
-            .find(|it| it.bytes == bytes)
-            .map(|it| it.ends.as_slice())
-            .unwrap_or_default();
+        let ends =
+            starts.iter().find(|it| it.bytes == bytes).map_or_default(|it| it.ends.as_slice());
         let segments = [0].iter().chain(ends).zip(ends).map(|(from, to)| &bytes[*from..*to]);
         segments
             .filter(|it| format.body(it).is_some_and(|it| it.children().next().is_some()))

@@ -38,7 +38,7 @@ fn courses(samples: &[Sample]) -> Vec<Course<'_>> {
 /// The paths of the term in vote requests and appends.
 pub(super) fn find(shapes: &[Shape]) -> BTreeMap<Kind, &str> {
     let [votes, appends] = [Kind::VoteRequest, Kind::Append].map(|kind| {
-        shapes.iter().find(|it| it.kind == kind).map(|it| courses(&it.samples)).unwrap_or_default()
+        shapes.iter().find(|it| it.kind == kind).map_or_default(|it| courses(&it.samples))
     });
     let pairs = votes.iter().flat_map(|vote| appends.iter().map(move |append| (vote, append)));
     let best = pairs.min_by_key(|(vote, append)| {

@@ -14,7 +14,7 @@ use std::net::IpAddr;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::OnceLock;
-use ureq::tls::{Certificate, RootCerts, TlsConfig};
+use ureq::tls::{Certificate, RootCerts};
 
 /// Where a pod has the files of its service account.
 const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
@@ -114,7 +114,7 @@ fn from_inside(verb: &str, path: &str) -> Result<String, Box<dyn std::error::Err
         Ok(ureq::tls::PemItem::Certificate(one)) => Some(Certificate::to_owned(&one)),
         _ => None,
     });
-    let tls = TlsConfig::builder().root_certs(RootCerts::from(roots)).build();
+    let tls = raftq_harness::adapter::tls_builder().root_certs(RootCerts::from(roots)).build();
     let config = ureq::Agent::config_builder().tls_config(tls).proxy(None).max_redirects(0);
     let agent = config.timeout_global(Some(REQUEST_MAX.into())).build().new_agent();
     let request = ureq::http::Request::builder()

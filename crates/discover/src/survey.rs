@@ -109,7 +109,7 @@ pub fn peers_in_project(name: &str) -> Option<(u16, Vec<String>)> {
 }
 
 fn among(containers: Vec<Container>) -> Vec<Seen> {
-    let ports = |name| Adapter::load(name).map(|it| it.ports()).unwrap_or_default();
+    let ports = |name| Adapter::load(name).map_or_default(|it| it.ports());
     let known = adapter::shipped().chain(PROGRAMS.map(|(_, name)| name));
     let usual = known.map(|name| (name, LazyCell::new(move || ports(name))));
     let usual: BTreeMap<_, _> = usual.collect();

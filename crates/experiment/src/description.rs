@@ -30,7 +30,7 @@ pub(super) fn is_violated(attached: &Attached) -> bool {
 
 /// Returns how the two disagree, if they do. A description that reads nothing is an error.
 pub(super) fn check(cluster: &Cluster, attached: &Attached) -> Result<Option<String>, Error> {
-    let quirks = attached.table.protocol.map(|it| it.quirks).unwrap_or_default();
+    let quirks = attached.table.protocol.map_or_default(|it| it.quirks);
     // A single node sends no message.
     let is_comparable = quirks.is_described
         && cluster.size() > 1

@@ -102,7 +102,7 @@ impl RunState<'_> {
         failovers: &FailoverWatch,
     ) -> Result<Disturbed, Error> {
         let recorder = self.recorder.get().expect("everything that happens is recorded");
-        episodes.known().catch_up.wire = attached.tally().map(Tally::lagging).unwrap_or_default();
+        episodes.known().catch_up.wire = attached.tally().map_or_default(Tally::lagging);
         let done = RefCell::new(Vec::new());
         let reach = RefCell::new(Reachability::default());
         if self.run.scenario.progress_within.is_some() {

@@ -31,7 +31,7 @@ impl Experiment {
         recorder: &Arc<Recorder>,
     ) -> Result<(Sampler, NodeLogs), Error> {
         let find = |_| NodeLogs::find(table.members(), self.fleet.is_some());
-        let logs = self.running.as_ref().map(find).unwrap_or_default();
+        let logs = self.running.as_ref().map_or_default(find);
         Ok((sample(&self.directory, cluster, recorder)?, logs))
     }
 

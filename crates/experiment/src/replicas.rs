@@ -206,8 +206,7 @@ fn describe(
     let (node, other) = (cluster.name(odd.0), cluster.name(usual.0));
     let both = format!("{node} has {}, {other} has {}", value(&odd.1), value(&usual.1));
     let Some((load, key)) = key else { return format!("the digest of {node} differs: {both}") };
-    let calls =
-        workloads::read_history(&loads[*load].history).map(|read| read.calls).unwrap_or_default();
+    let calls = workloads::read_history(&loads[*load].history).map_or_default(|read| read.calls);
     let lost = [(usual, odd), (odd, usual)].into_iter().filter_map(|(has, without)| {
         let first = missing(&has.1, &without.1).into_iter().next()?;
         let wrote = |call: &&history::Call| {

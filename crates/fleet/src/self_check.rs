@@ -26,7 +26,7 @@ pub fn check(table: &Table, access: &Access, is_clustered: Option<bool>) -> Resu
     for server in &servers {
         // A name that is unknown here is reported when raftq connects.
         let places = (server.host(), server.port()).to_socket_addrs();
-        let places: Vec<SocketAddr> = places.map(Iterator::collect).unwrap_or_default();
+        let places: Vec<SocketAddr> = places.map_or_default(Iterator::collect);
         for node in &table.nodes {
             if node.endpoints.iter().any(|end| places.contains(&end.socket_addr())) {
                 return Err(refuse(server, &format!("is the address of node {}", node.name)));

@@ -35,7 +35,7 @@ const ADDRESSES_MAX: usize = 64;
 const ACTIONS_MAX: usize = 16;
 
 /// Longer times could overflow when they are added.
-const TIME_MAX: Duration = Duration::from_secs(20 * 366 * 86_400);
+const TIME_MAX: Duration = Duration::from_hours(20 * 366 * 24);
 
 /// The error says which value is not valid.
 pub(super) type Valid = Result<(), String>;
@@ -262,7 +262,7 @@ fn transition(seen: &SeenTransition, count: usize) -> Valid {
 }
 
 fn node_set(nodes: NodeBits, count: usize) -> Valid {
-    must((NodeBits::BITS - nodes.leading_zeros()) as usize <= count, "a node")
+    must(nodes.bit_width() as usize <= count, "a node")
 }
 
 #[cfg(test)]

@@ -73,7 +73,6 @@ pub enum Args {
 }
 
 /// The entry of the process, which has no other thread yet.
-#[must_use]
 pub fn main(args: &Args) -> ExitCode {
     let done = match args {
         Args::Serve { net } => serve(net),

@@ -51,7 +51,7 @@ fn rank(faults: &Faults) -> Option<usize> {
 
 /// The name of that family; empty if they belong to none.
 pub(super) fn family(faults: &Faults) -> String {
-    rank(faults).map(|i| FAMILIES[i][0].to_string()).unwrap_or_default()
+    rank(faults).map_or_default(|i| FAMILIES[i][0].to_string())
 }
 
 /// The faults in the `do` of a rule or a step, as far as they belong to a family.

@@ -31,10 +31,8 @@ pub(super) fn draw(run: &Path, check: &str) -> Result<String, String> {
     let (names, start) = (&summary.timeline.nodes, summary.timeline.rules_start_ns.unwrap_or(0));
     let lane =
         |name: Option<&String>| names.iter().position(|own| Some(own) == name).map_or(0, |i| i + 1);
-    let mut why = violated(&summary)
-        .find(|it| it.check == check)
-        .map(|it| it.detail.clone())
-        .unwrap_or_default();
+    let mut why =
+        violated(&summary).find(|it| it.check == check).map_or_default(|it| it.detail.clone());
     let mut checks = summary.histories.iter().flat_map(|(_, judged)| &judged.checks);
     let mut rows = Vec::new();
     if let Some(evidence) = checks.find_map(|it| match &it.verdict {
@@ -57,7 +55,7 @@ pub(super) fn draw(run: &Path, check: &str) -> Result<String, String> {
         end = time_of(&summary, check).unwrap_or(end);
         why = format!("{}\n{}", alarm.said, alarm.evidence.join("\n"));
     }
-    let mut before = run.messages().map(|file| messages(file, start)).unwrap_or_default();
+    let mut before = run.messages().map_or_default(|file| messages(file, start));
     before.retain(|row| row.at <= end);
     rows.extend(before.drain(before.len().saturating_sub(MESSAGES_MAX)..));
     for TimedFact { run_ns: at, rule, nodes, fact, .. } in run.facts().filter(|it| it.run_ns <= end)

@@ -18,7 +18,7 @@
 //! space.rs            what is possible in its runs;  loads.rs  their clients
 //! planner/            chooses the setup and the episodes of each run
 //! setup.rs            the cluster, disks and clients of a run;  plan.rs  a run that has not begun
-//! settings.rs         draws the values that an adapter lists
+//! settings.rs         draws the values that an adapter lists;  calls.rs  the calls that it lists
 //! picker.rs           gives each goal its share, by weight and measured cost
 //! coverage/           what they have reached;  time_use.rs  where their time has gone
 //! moves/              what each move does
@@ -42,6 +42,7 @@
 
 mod attempts;
 mod blame;
+mod calls;
 pub mod campaign;
 mod candidates;
 mod coverage;

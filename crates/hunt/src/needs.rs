@@ -25,7 +25,7 @@ pub(crate) fn of_violation(symptom: &Symptom, summary: &Summary, adapter: &str) 
     let mut alarms = summary.network.wire.iter().flat_map(|wire| &wire.alarms);
     let alarm = alarms.find(|alarm| alarm.invariant.word() == symptom.name);
     Find {
-        guarantees: alarm.map(|alarm| alarm.rests_on.clone()).unwrap_or_default(),
+        guarantees: alarm.map_or_default(|alarm| alarm.rests_on.clone()),
         violates: vec![symptom.name.clone()],
         evidence: summary.sources_of(&symptom.name),
         operations: operations(summary, blamed),
@@ -106,7 +106,7 @@ pub(crate) fn missing_variants(needed: &[String], adapter: &str) -> Option<Strin
 
 /// The functions that the clients of a scenario call with an adapter.
 pub(crate) fn mix(scenario: &Scenario, adapter: &str) -> Vec<String> {
-    Adapter::load(adapter).map(|own| functions(&scenario.loads, &own)).unwrap_or_default()
+    Adapter::load(adapter).map_or_default(|own| functions(&scenario.loads, &own))
 }
 
 /// Whether there are functions, and none of them changes anything.

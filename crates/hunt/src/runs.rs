@@ -352,7 +352,7 @@ fn time_limit(scenario: &Value) -> Result<Duration, Error> {
     let windows =
         table.rules.iter().map(|it| it.window).chain(table.faults.iter().map(|it| it.window));
     let last = windows.filter(|it| !it.by_switch()).map(|it| it.at).max().map(Duration::from);
-    let faults = end_of(&table, scenario.lasts).map(Duration::from).unwrap_or_default();
+    let faults = end_of(&table, scenario.lasts).map_or_default(Duration::from);
     // These wait until the cluster has come up again, for each of their nodes.
     let starts = table.faults.iter().filter(|it| {
         matches!(

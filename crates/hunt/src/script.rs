@@ -4,8 +4,8 @@
 //! them, so no step names a node of the cluster.
 
 use super::attempts::Stretches;
+use super::calls::Calls;
 use super::fault::Fault;
-use super::pairs::calls::Calls;
 use super::step::{Action, Effect, Event, Nodes, Packets, Step, Wait};
 use super::survivable::{Harm, survives};
 use fastrand::Rng;
@@ -177,7 +177,7 @@ impl<'s> Script<'s> {
 
     /// Adds a step that is in force until it is ended.
     pub(super) fn begin(&mut self, step: Step) -> ActiveStep {
-        let fault = step.fault.map(|fault| fault.to_string()).unwrap_or_default();
+        let fault = step.fault.map_or_default(|fault| fault.to_string());
         let name = format!("{fault} {}", self.first + self.steps.len() + 1);
         self.step(Step { name: Some(name.clone()), ..step });
         ActiveStep(name)

@@ -106,7 +106,10 @@ mod tests {
         let with = |settings: Value| json!({ "cluster": { "settings": settings } });
         let mut values = SettingValues::default();
         values.has_started(&with(json!({ "pre-vote": true })));
-        assert!(values.has_failed(&with(json!({ "pre-vote": true }))).is_empty());
+        assert_eq!(
+            values.has_failed(&with(json!({ "pre-vote": true }))),
+            [] as [std::string::String; 0]
+        );
         let both = with(json!({ "pre-vote": true, "snapshot-count": 10 }));
         assert_eq!(values.has_failed(&both), ["snapshot-count: 10"]);
         let drawn: BTreeSet<_> = draws(&values, 20).iter().flat_map(labels).collect();

@@ -1,7 +1,9 @@
 //! What all episodes of a run share: the cluster, its disks and its clients.
 
+use crate::fault::Fault;
 use crate::loads::Traffic;
 use raftq_harness::cluster::MemberState;
+use std::collections::BTreeSet;
 
 /// The sizes of clusters in turn, and whether they have frequent snapshots. These have bugs of
 /// their own, but they also repair what others have done.
@@ -99,4 +101,12 @@ impl Setup {
             ..self
         }
     }
+}
+
+/// Leaves out what a run cannot have with a node in this state.
+pub(crate) fn restrict(faults: &mut BTreeSet<Fault>, state: MemberState) {
+    // A learner may refuse all requests.
+    let is_refused =
+        |fault| state != MemberState::Removed && matches!(fault, Fault::Defragment | Fault::Call);
+    faults.retain(|fault| !fault.wipes() && !is_refused(*fault));
 }

@@ -1,9 +1,9 @@
 //! What is possible in the runs of a hunt: its clusters, clients and faults.
 
+use super::calls::{self, Calls};
 use super::fault::{self, Fault, Needs};
 use super::loads::{Loads, Place};
 use super::moves::REMOVE_RUNNING;
-use super::pairs::calls::{self, Calls};
 use super::plan::Plan;
 use super::settings::SettingValues;
 use super::setup::{ALONE, CLUSTERS, Clients, Setup};
@@ -72,7 +72,7 @@ impl Space {
         }
         let mut space = Self::new(&adapter, vec![tree, bare], scenario.upgrade_to.is_some());
         for (_, state) in scenario.member_states() {
-            crate::planner::members::restrict(&mut space.faults, state);
+            crate::setup::restrict(&mut space.faults, state);
         }
         let changes_load = |fault: &Fault| matches!(fault, Fault::Idle | Fault::Burst);
         space.faults.retain(|fault| !changes_load(fault) || !scenario.limits_outages());

@@ -198,7 +198,7 @@ pub(super) fn one_or_list<T: Into<Value>>(all: impl IntoIterator<Item = T>) -> V
 
 /// An object without the keys that have no value.
 fn without_nulls(mut object: Value) -> Map<String, Value> {
-    let mut object = object.as_object_mut().map(std::mem::take).unwrap_or_default();
+    let mut object = object.as_object_mut().map_or_default(std::mem::take);
     object.retain(|_, value| !value.is_null());
     object
 }

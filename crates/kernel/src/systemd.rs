@@ -203,6 +203,9 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.7:0").expect("a port");
         let at = listener.local_addr().expect("its address");
         assert_eq!(BTreeSet::from_iter(listening(std::process::id(), at.port())), [at.ip()].into());
-        assert!(listening(std::os::unix::process::parent_id(), at.port()).is_empty());
+        assert_eq!(
+            listening(std::os::unix::process::parent_id(), at.port()),
+            [] as [std::net::IpAddr; 0]
+        );
     }
 }

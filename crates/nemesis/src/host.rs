@@ -177,7 +177,7 @@ impl Host {
         user: Option<UserCluster>,
     ) -> std::io::Result<Self> {
         let calls = judge.is_some().then(Calls::new).transpose()?.map(Arc::new);
-        let judge = judge.map(OnceLock::from).unwrap_or_default();
+        let judge = judge.map_or_default(OnceLock::from);
         let user = user.map(Arc::new);
         Ok(Self { calls, judge, user, simulated: Some(nodes), ..Self::default() })
     }
@@ -215,7 +215,7 @@ impl Host {
         }
         match &self.cluster {
             Some(it) => (0..it.size()).map(|node| it.roles().fresh(node).map(Into::into)).collect(),
-            None => self.found.as_ref().map(|found| found.reports()).unwrap_or_default(),
+            None => self.found.as_ref().map_or_default(|found| found.reports()),
         }
     }
 

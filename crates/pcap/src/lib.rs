@@ -15,8 +15,7 @@ mod ng;
 use deduplicate::{Deduplicator, Place};
 use flate2::read::MultiGzDecoder;
 use frames::LinkType;
-use pcap_file::pcap::PcapReader;
-use pcap_file::{PcapError, TsResolution};
+use pcap_file::pcap::{PcapReadError, PcapReader, PcapTsResolution};
 use raftq_common::Error;
 use raftq_common::input::{self, Input};
 use std::io::{self, BufReader, Chain, Cursor, Read};
@@ -162,14 +161,14 @@ fn next_of_pcap(
     number: u64,
 ) -> Result<Option<Frame>, Error> {
     let unit = match reader.header().ts_resolution {
-        TsResolution::MicroSecond => 1_000,
-        TsResolution::NanoSecond => 1,
+        PcapTsResolution::MicroSecond => 1_000,
+        PcapTsResolution::NanoSecond => 1,
     };
     // The raw form, because the checked one refuses packets that a snap length has cut.
     let packet = match reader.next_raw_packet() {
         None => return Ok(None),
         Some(Ok(packet)) => packet,
-        Some(Err(PcapError::IoError(e))) => return Err(unreadable(number, &e)),
+        Some(Err(PcapReadError::Io(e))) => return Err(unreadable(number, &e)),
         Some(Err(e)) => return Err(wrong(Some(number), &format!("the file is damaged ({e})"))),
     };
     let fraction = u64::from(packet.ts_frac) * unit;

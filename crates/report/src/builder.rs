@@ -207,7 +207,7 @@ impl<'a> Builder<'a> {
     }
 
     fn contradictions(&self) -> Vec<Contradiction<'_>> {
-        self.summary.as_ref().map(AnySummary::contradictions).unwrap_or_default()
+        self.summary.as_ref().map_or_default(AnySummary::contradictions)
     }
 
     fn read_trace(&mut self, near: &SortedTimes) {
@@ -288,13 +288,13 @@ impl<'a> Builder<'a> {
             run: self.run(length),
             verdict: self.verdict(),
             faults: self.faults(length),
-            unavailable: self.summary.as_ref().map(AnySummary::unavailable).unwrap_or_default(),
+            unavailable: self.summary.as_ref().map_or_default(AnySummary::unavailable),
             downtimes: application.map(|it| downtime::outages(it, self.clocks)),
             recovery: self.summary.as_ref().and_then(AnySummary::recovery),
             messages: trace::columns(messages, self.clocks, self.trace.as_ref()),
             kinds: Kind::ALL.iter().map(|kind| kind.word().to_owned()).collect(),
-            links: network.map(|all| summary::links(all, &self.nodes)).unwrap_or_default(),
-            totals: network.map(summary::totals).unwrap_or_default(),
+            links: network.map_or_default(|all| summary::links(all, &self.nodes)),
+            totals: network.map_or_default(summary::totals),
             files: directory::files(self.run, &self.nodes),
             phases,
             nodes,

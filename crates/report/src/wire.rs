@@ -169,7 +169,7 @@ impl Reading<'_> {
 
     fn set_role(&mut self, node: NodeId, at: Nanos, now: NodeState) {
         let (at, changes) = (self.micros(at), &mut self.roles[usize::from(node.0)]);
-        let before = changes.last().map(|(_, state)| *state).unwrap_or_default();
+        let before = changes.last().map_or_default(|(_, state)| *state);
         if (before.role, before.term) != (now.role, now.term) && changes.len() < ROLES_MAX {
             changes.push((at, now));
         }

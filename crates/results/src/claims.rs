@@ -57,7 +57,7 @@ impl Summary {
             return vec![Source::Messages];
         }
         let violated = self.findings_of(name).find(|found| found.verdict == CheckVerdict::Violated);
-        violated.map(|finding| finding.sources.clone()).unwrap_or_default()
+        violated.map_or_default(|finding| finding.sources.clone())
     }
 
     /// The doubts about safety. A busy host explains none of them.

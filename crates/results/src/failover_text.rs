@@ -253,6 +253,6 @@ mod tests {
             lines(vec![cut]).split_off(1)
         };
         assert_eq!(notes(21.46), ["after \"cut\" had ended, writes stopped for 21.46 s"]);
-        assert!(notes(2.0).is_empty());
+        assert_eq!(notes(2.0), [""; 0]);
     }
 }

@@ -75,7 +75,7 @@ impl Scenario {
         Ok(())
     }
 
-    /// Tells the rules who votes, and keeps their faults from the removed nodes.
+    /// Marks the voters in the rules, and keeps their faults from the removed nodes.
     pub(super) fn with_members(&self, mut compiled: Compiled) -> Compiled {
         let table = &mut compiled.table;
         for (node, state) in self.member_states() {

@@ -259,7 +259,7 @@ impl Host {
 
     /// What its agent has printed.
     pub fn log(&self) -> String {
-        self.agent.as_ref().map(Process::stderr).unwrap_or_default()
+        self.agent.as_ref().map_or_default(Process::stderr)
     }
 
     /// Waits until its agent has printed these words more than `times`.

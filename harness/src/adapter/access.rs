@@ -120,7 +120,8 @@ impl NodeSession {
 
 /// Whether a server responds to a handshake with a certificate, or with an alert.
 fn uses_tls(at: SocketAddr) -> bool {
-    let config = ureq::Agent::config_builder().proxy(None).timeout_global(Some(STATUS_MAX)).build();
+    let config = ureq::Agent::config_builder().tls_config(super::tls_builder().build());
+    let config = config.proxy(None).timeout_global(Some(STATUS_MAX)).build();
     let response = config.new_agent().head(format!("https://{at}/")).call();
     response.is_err_and(|error| Refusal::of_http(&error).is_some())
 }

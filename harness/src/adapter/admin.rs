@@ -2,71 +2,15 @@
 //! The section `admin` of an adapter defines which of them the system supports, and `calls` has
 //! further ones.
 
-use super::file::{AdminRequest, AskedNode};
+use super::file::{Admin, AdminRequest, AskedNode};
 use super::session::NodeSession;
 use super::{Adapter, NodePlace, about};
 use crate::system::{Failure, Response};
 use crate::{Error, Result};
 use minijinja::{Value, context};
 use raftq_common::keyword::Keyword;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use std::fmt;
 use std::time::Duration;
-
-/// The requests about the cluster itself.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Deserialize, JsonSchema)]
-#[serde(rename_all = "snake_case")]
-pub enum Admin {
-    /// Adds a node to the cluster.
-    Add,
-    /// Removes a node from the cluster.
-    Remove,
-    /// Makes a node the leader.
-    Transfer,
-    /// Makes a node take a snapshot and drop its log.
-    Compact,
-    /// Makes a node rewrite its database.
-    Defragment,
-    /// Adds a node that does not vote.
-    AddLearner,
-    /// Gives such a node its vote.
-    Promote,
-    /// Takes the vote of a node, which keeps its data.
-    Demote,
-    /// One of the adapter's `calls`.
-    #[serde(skip)]
-    Call(Keyword),
-}
-
-impl Admin {
-    /// Its word in adapter files.
-    #[must_use]
-    pub fn word(&self) -> &str {
-        match self {
-            Self::Add => "add",
-            Self::Remove => "remove",
-            Self::Transfer => "transfer",
-            Self::Compact => "compact",
-            Self::Defragment => "defragment",
-            Self::AddLearner => "add_learner",
-            Self::Promote => "promote",
-            Self::Demote => "demote",
-            Self::Call(name) => name.as_str(),
-        }
-    }
-
-    /// Its section of an adapter, and its key.
-    pub(super) fn place(&self) -> [&str; 2] {
-        [if matches!(self, Self::Call(_)) { "calls" } else { "admin" }, self.word()]
-    }
-}
-
-impl fmt::Display for Admin {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.word())
-    }
-}
 
 /// The node that receives a request, and the node that it is about. Nodes are counted from 0.
 #[derive(Debug, Clone, Copy)]

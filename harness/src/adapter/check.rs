@@ -67,7 +67,7 @@ pub(super) fn read(
     let plain = tree::read(&source)?;
     let mut checker = Checker::new(templates, Path::new(origin).parent().unwrap_or(Path::new("")));
     checker.file(&plain);
-    let all = plain.get("variants").map(Node::entries).unwrap_or_default();
+    let all = plain.get("variants").map_or_default(Node::entries);
     let lines = |i: usize| {
         let mut later = plain.entries().iter().skip_while(|(key, _)| key.text != "variants");
         let next = all.get(i + 1).or_else(|| later.nth(1));
@@ -122,7 +122,7 @@ impl<'t> Checker<'t> {
 
     /// Checks a whole file. Returns it if there are no errors.
     fn file(&mut self, tree: &Node) -> Option<AdapterFile> {
-        let secrets = tree.get("secrets").map(Node::entries).unwrap_or_default();
+        let secrets = tree.get("secrets").map_or_default(Node::entries);
         self.secrets = secrets.iter().map(|(name, _)| name.text.clone()).collect();
         let before = self.found.len();
         self.structure(tree);
@@ -251,7 +251,7 @@ impl<'t> Checker<'t> {
     }
 
     fn settings(&mut self, tree: &Node, file: &AdapterFile) {
-        let texts = tree.get("node").map(|node| tree::texts(node, None)).unwrap_or_default();
+        let texts = tree.get("node").map_or_default(|node| tree::texts(node, None));
         for (name, setting) in &file.settings {
             let is_in_node = texts.iter().any(|(text, _)| {
                 let fields = self.templates.fields_of("settings", text).unwrap_or_default();
@@ -438,7 +438,7 @@ impl<'t> Checker<'t> {
     }
 
     fn no_variant(&mut self, plain: &Node, name: &str) {
-        let all = plain.get("variants").map(Node::entries).unwrap_or_default();
+        let all = plain.get("variants").map_or_default(Node::entries);
         let known: Vec<&str> = all.iter().map(|(name, _)| name.text.as_str()).collect();
         let what = match known.as_slice() {
             [] => format!("it has no variant `{name}`, or any other"),

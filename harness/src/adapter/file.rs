@@ -3,11 +3,12 @@
 //! `adapters/schema.json` is generated from these types, and `check.rs` checks a file against that
 //! schema before the file is converted to them.
 
+mod admin;
 mod running;
 
+pub use admin::Admin;
 pub(super) use running::{ConfigurationFields, FreeSpaceFields, RestartRisk, RunningFields};
 
-use super::admin::Admin;
 use super::connect::ConnectFields;
 use super::ports::Port;
 use super::protos::Files;

@@ -115,7 +115,7 @@ impl Adapter {
             })
         };
         let list = ask(&fields.list, &raw.context(&known))?;
-        let list: Vec<Value> = list.try_iter().map(Iterator::collect).unwrap_or_default();
+        let list: Vec<Value> = list.try_iter().map_or_default(Iterator::collect);
         if list.is_empty() {
             return Err(not_understood("did not name any members"));
         }

@@ -104,10 +104,11 @@ use template::Templates;
 use ureq::tls::TlsConfig;
 use workdir::WorkDir;
 
-pub use admin::{Admin, Joining, Subject};
+pub use admin::{Joining, Subject};
 pub use check::schema;
 pub use connect::{Settings, find_names_by};
 pub(crate) use data_places::FreshPlace;
+pub use file::Admin;
 pub(crate) use find::raftq;
 pub use find::{in_full, of_scenario, shipped, variants_of};
 pub use launch::NodeLaunch;
@@ -123,6 +124,7 @@ pub use running::{FAILOVER_WITHIN, Harm, HealthReport, Inspector, ListedMember};
 pub use secret::Secrets;
 pub use settings::ChosenSettings;
 pub use status::LeaderSource;
+pub use tls::tls_builder;
 pub use unmatched::Unmatched;
 
 /// The location of one node of a cluster.

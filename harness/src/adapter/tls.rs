@@ -15,7 +15,18 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use std::path::Path;
 use std::sync::Arc;
-use ureq::tls::{Certificate, ClientCert, PrivateKey, RootCerts, TlsConfig};
+use ureq::tls::{Certificate, ClientCert, PrivateKey, RootCerts, TlsConfig, TlsConfigBuilder};
+
+/// What each configuration of ureq that may use TLS begins with: ureq has no provider of its own.
+#[must_use]
+pub fn tls_builder() -> TlsConfigBuilder {
+    TlsConfig::builder().unversioned_rustls_crypto_provider(provider())
+}
+
+#[expect(deprecated, reason = "the other provider is a large C library")]
+pub(super) fn provider() -> Arc<rustls::crypto::CryptoProvider> {
+    rustls::crypto::ring::default_provider().into()
+}
 
 /// The section `tls` of an adapter file. Paths are relative to that file.
 #[derive(Debug, Clone, Default, Deserialize, JsonSchema)]
@@ -59,7 +70,7 @@ impl TlsFields {
 
     /// Reads the files. Returns an error with the key that it belongs to.
     pub(super) fn config(&self, directory: &Path) -> Result<TlsConfig, (&'static str, Error)> {
-        let mut config = TlsConfig::builder().disable_verification(self.insecure);
+        let mut config = tls_builder().disable_verification(self.insecure);
         let mut roots = RootCertStore::empty();
         if let Some(name) = &self.ca {
             let found = certificates(&directory.join(name)).map_err(|e| ("ca", e))?;
@@ -86,13 +97,11 @@ impl TlsFields {
     }
 
     /// The same for gRPC.
-    #[expect(deprecated, reason = "it is the provider that ureq uses for HTTP")]
     pub(super) fn for_grpc(&self, directory: &Path) -> Result<Arc<ClientConfig>> {
         let ca = self.ca.as_ref().ok_or_else(|| Error::new("gRPC over TLS needs `tls.ca`"))?;
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(certificates(&directory.join(ca))?);
-        let builder =
-            ClientConfig::builder_with_provider(rustls::crypto::ring::default_provider().into());
+        let builder = ClientConfig::builder_with_provider(provider());
         let builder = builder.with_safe_default_protocol_versions().context(|| "TLS".into())?;
         let builder = builder.with_root_certificates(roots);
         let mut config = match self.cert.as_ref().zip(self.key.as_ref()) {

@@ -29,7 +29,7 @@ pub(crate) fn check<'o>(
         None => Verdict::Holds,
         Some((object, (summary, shown))) => {
             let last = shown.len().saturating_sub(1);
-            let anomaly = shown.last().map(|it| it.call.f.word().to_owned()).unwrap_or_default();
+            let anomaly = shown.last().map_or_default(|it| it.call.f.word().to_owned());
             let lines = shown.into_iter().enumerate().map(|(i, operation)| Line {
                 process: operation.call.process,
                 node: operation.call.node.as_deref().map(str::to_owned),

@@ -84,7 +84,7 @@ impl Evidence {
         let mut lines: Vec<Line> = calls.iter().rev().take(SHOWN).enumerate().map(line).collect();
         lines.sort_by_key(|line| (line.begin, line.process));
         lines.dedup_by_key(|line| (line.begin, line.process));
-        let anomaly = calls.last().map(|call| call.f.word().to_owned()).unwrap_or_default();
+        let anomaly = calls.last().map_or_default(|call| call.f.word().to_owned());
         let [object, summary] = [object, summary].map(|it| shown(it).into_owned());
         Self { object, anomaly, summary, lines }
     }
@@ -261,7 +261,7 @@ fn reduced<'c>(
     };
     if let Some(direct) = direct {
         let before = direct.blamed.end.and_then(|end| end.checked_sub(1));
-        let earlier = before.map(|end| upto(all, end)).unwrap_or_default();
+        let earlier = before.map_or_default(|end| upto(all, end));
         let earlier: Vec<_> = earlier.iter().collect();
         let budget = Budget { configurations: EARLIER + earlier.len() };
         let has_order = meter.within(budget, |meter| decide(&earlier, initial, meter));

@@ -369,7 +369,7 @@ impl Machine for LocalNode {
     }
 
     fn pids(&self) -> Vec<u32> {
-        self.family.as_ref().map(ProcessTree::pids).unwrap_or_default()
+        self.family.as_ref().map_or_default(ProcessTree::pids)
     }
 
     fn pidfd(&self) -> Option<&OwnedFd> {

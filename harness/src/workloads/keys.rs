@@ -72,7 +72,7 @@ impl Keys {
             calls.checked_sub(1).filter(|it| it / self.per_key == life && it % self.per_key > 0)
         };
         if let Some(calls) = self.calls.get::<usize>(place) {
-            let _ = calls.fetch_update(Ordering::Relaxed, Ordering::Relaxed, one_less);
+            let _ = calls.try_update(Ordering::Relaxed, Ordering::Relaxed, one_less);
         }
     }
 

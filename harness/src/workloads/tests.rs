@@ -231,7 +231,7 @@ fn a_drain_that_fails_after_it_has_taken_elements_is_unknown() {
     assert_eq!(drain(&[not_done()]).0, Kind::Fail);
     assert_eq!(drain(&[unknown()]).0, Kind::Info);
     assert_eq!(drain(&[value("a"), not_done()]).0, Kind::Info);
-    assert!(queue.for_extras(|_| false).extras(&[]).is_empty());
+    assert_eq!(queue.for_extras(|_| false).extras(&[]), []);
 }
 
 /// The verdicts on operations that are written as begin, end, function, argument and result. An

@@ -30,7 +30,7 @@ pub(super) struct Discovered {
 pub(super) fn find(args: &AttachArgs) -> Result<Discovered, ExitCode> {
     let is_remote = args.fleet.is_given();
     let only_files = Discovered { names: Names::new(is_remote), found: None, cluster: None };
-    let nodes = args.target.seen.as_ref().map(Seen::nodes).unwrap_or_default();
+    let nodes = args.target.seen.as_ref().map_or_default(Seen::nodes);
     let target = Target { nodes, ..args.target.deployment.target(&args.target.attach, is_remote) };
     let discovered = match &args.target.adapter {
         _ if target.is_named() => by_name(args, &target, only_files).map_err(|error| {

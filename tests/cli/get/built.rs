@@ -89,7 +89,7 @@ fn an_installed_raftq_has_the_sources_and_names_a_missing_tool() {
     fs::copy(env!("CARGO_BIN_EXE_raftq"), here.join("installed")).expect("a copy");
     let own = adapter(here, "maven/junit/junit@4.13.2");
     write(here, "pom.xml", POM);
-    for (what, needs) in [("etcd:v3.7", "needs Go 1.26"), (own.as_str(), "needs Java 17")] {
+    for (what, needs) in [("etcd:v3.7", "needs Go 1.27"), (own.as_str(), "needs Java 17")] {
         let mut command = Command::new(here.join("installed"));
         command.env_clear().envs([("PATH", here), ("HOME", here)]).current_dir(here);
         let output = command.args(["get", what]).output().expect("raftq runs");

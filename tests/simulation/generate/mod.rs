@@ -189,7 +189,7 @@ impl Generator {
         }
         file["rules"] = rules.into();
         if self.chance(90) {
-            rules::remove(&mut file, &["steps", "rounds", "optional_steps"]);
+            rules::remove(&mut file, &["steps", "rounds", "optional_steps", "short_waits"]);
         }
         if self.chance(2) {
             file = json!({ "rules": [{ "do": "nothing" }] });

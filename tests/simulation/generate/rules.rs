@@ -56,6 +56,7 @@ impl Generator {
             file["steps"] = (0..self.random.usize(1..6)).map(|i| self.step(i)).collect();
             file["rounds"] = self.pick(&[1, 1, 1, 2]).into();
             file["optional_steps"] = self.chance(10).into();
+            file["short_waits"] = self.chance(30).into();
         }
         self.files = vec![file.clone()];
         file
@@ -78,7 +79,7 @@ impl Generator {
     /// Draws until the compiler accepts the rule. A few rules need more than the mode allows.
     pub(super) fn valid(&mut self, draw: impl Fn(&mut Self) -> Value) -> Value {
         let mut file = self.file().clone();
-        remove(&mut file, &["steps", "rounds", "optional_steps"]);
+        remove(&mut file, &["steps", "rounds", "optional_steps", "short_waits"]);
         loop {
             file["rules"] = json!([draw(self)]);
             if (is_allowed(self.mode, &file["rules"][0]) || self.chance(2))

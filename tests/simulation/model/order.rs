@@ -12,7 +12,7 @@ impl Rule {
     }
 
     fn last_jobs(&self) -> Vec<usize> {
-        self.activations.last().map(|it| it.jobs.clone()).unwrap_or_default()
+        self.activations.last().map_or_default(|it| it.jobs.clone())
     }
 }
 

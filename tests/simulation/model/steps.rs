@@ -243,8 +243,22 @@ impl Model<'_> {
         };
         let earliest =
             times.iter().find(|it| it.0 >= now.lo - 2 * self.margin).map_or(NEVER, |it| it.0);
+        let earliest = earliest.min(self.may_be_in_vain(step, until).max(now.lo));
         let latest = times.iter().find(|it| it.0 > ready && it.1).map_or(NEVER, |it| it.0);
         Some(Span::new(earliest, latest + self.margin).min(limit))
+    }
+
+    /// From when `short_waits` may end a wait: only nodes that are out keep an event from coming.
+    fn may_be_in_vain(&self, step: &Value, until: &Value) -> Ms {
+        if self.script.file["short_waits"] != true || step.get("expect").is_some() {
+            return NEVER;
+        }
+        if until == "disk_held" {
+            return 0;
+        }
+        let jobs = self.history.jobs.iter();
+        let outages = jobs.filter(|it| matches!(harm(it.action), Harm::Ends | Harm::Pauses));
+        outages.map(|it| it.ordered).min().unwrap_or(NEVER)
     }
 
     fn check_wait(&mut self, step: &Value, expected: Span) -> Option<Span> {

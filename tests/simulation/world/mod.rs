@@ -148,8 +148,7 @@ impl World {
             if let Some(node) = self.nodes.candidate(now) {
                 self.elect(node);
             }
-            if self.inputs.front().is_some_and(|input| input.0 <= now) {
-                let (_, input) = self.inputs.pop_front().expect("it is due");
+            if let Some((_, input)) = self.inputs.pop_front_if(|input| input.0 <= now) {
                 self.apply(input);
             }
         }

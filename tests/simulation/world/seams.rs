@@ -224,7 +224,7 @@ impl Jobs for Shared {
     fn order(&mut self, jobs: &[Job]) {
         let World { nodes, now, history, datapath, .. } = &mut *self.lock();
         for job in jobs {
-            let active_rules = datapath.as_ref().map(Datapath::active_rules).unwrap_or_default();
+            let active_rules = datapath.as_ref().map_or_default(Datapath::active_rules);
             nodes.order(*now, job, active_rules, history);
         }
     }

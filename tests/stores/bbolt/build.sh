@@ -2,4 +2,4 @@
 # build.sh BINARY: builds the driver of bbolt. The path has to be absolute.
 set -eu
 cd "$(dirname "$0")/../../.."
-PATH="$PWD/.tools/go/bin:$PATH" CGO_ENABLED=0 go build -C tests/stores/bbolt -trimpath -buildvcs=false -o "$1"
+CGO_ENABLED=0 go build -C tests/stores/bbolt -trimpath -buildvcs=false -o "$1"

@@ -1,3 +1,4 @@
+// CHECKSTYLE.SUPPRESS: PackageDeclaration because java starts this file as it is.
 import com.sun.net.httpserver.HttpServer;
 import java.io.FileOutputStream;
 import java.io.IOException;

@@ -6,11 +6,10 @@
   <version>1</version>
 
   <dependencies>
-    <!-- The last release that runs on Java 17. -->
     <dependency>
       <groupId>com.puppycrawl.tools</groupId>
       <artifactId>checkstyle</artifactId>
-      <version>12.3.1</version>
+      <version>14.4.0</version>
     </dependency>
   </dependencies>
 </project>

@@ -123,7 +123,7 @@ pub(crate) fn may_move(nodes: &[Node], site: &Site) -> bool {
 
 pub(super) fn translations(plan: &Plan, nodes: &[Node]) -> Translations {
     let site = plan.sites.iter().find(|site| !site.dialled.is_empty());
-    site.map(|site| Translations::new(&site.dialled, nodes)).unwrap_or_default()
+    site.map_or_default(|site| Translations::new(&site.dialled, nodes))
 }
 
 impl Following {

@@ -131,7 +131,7 @@ impl Attached {
             note(e.to_string());
         }
         let Written { traced, untraced, captured } =
-            self.writer.take().map(TraceWriter::finish).unwrap_or_default();
+            self.writer.take().map_or_default(TraceWriter::finish);
         if let Some(e) = untraced {
             note(format!("the trace is incomplete: {e}"));
         }

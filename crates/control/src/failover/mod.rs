@@ -253,7 +253,7 @@ impl Drop for Sampling {
 }
 
 fn sample(node: usize, tally: Option<&Tally>, views: Option<&Views>, start: Nanos) -> Sample {
-    let (role, term, messages) = tally.map(|it| it.node(NodeId::at(node))).unwrap_or_default();
+    let (role, term, messages) = tally.map_or_default(|it| it.node(NodeId::at(node)));
     let view = views.map(|views| views(node));
     let is_removed = matches!(view, Some(None));
     let status =

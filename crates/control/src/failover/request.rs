@@ -58,6 +58,7 @@ impl Caller {
                     // A proxy chooses its server for each connection.
                     .max_idle_connections(0)
                     .timeout_global(Some(timeout))
+                    .tls_config(raftq_harness::adapter::tls_builder().build())
                     .build();
                 let agent = ureq::Agent::with_parts(config, DefaultConnector::new(), OnThisThread);
                 Self::Http(agent, url.clone())

@@ -162,7 +162,7 @@ impl StopCondition {
         reported: Option<ReportedCommits>,
         now: Nanos,
     ) -> Option<LastCommit> {
-        let wire = cx.attached.tally().map(Tally::commits).unwrap_or_default();
+        let wire = cx.attached.tally().map_or_default(Tally::commits);
         let is_asked = reported.is_some();
         let last = self.progress.see(now, &wire, &reported.unwrap_or_default());
         self.can_tell = last.is_some();

@@ -402,7 +402,7 @@ impl Engine {
             while let Some(held) = self.held.pop_due(now) {
                 let_go(&mut self.flows, &held);
                 // A packet that a rule released had no due time of its own.
-                let due = Some(held.due).filter(|_| held.own < Nanos::MAX);
+                let due = (held.own < Nanos::MAX).then_some(held.due);
                 let rule = held.rule.0.filter(|_| held.rule.1 == self.tables);
                 out.leave(Release { due, rule, ..Release::of(&held) });
             }

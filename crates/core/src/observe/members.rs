@@ -31,7 +31,7 @@ pub(super) fn unnamed(node: NodeId) -> Member {
 impl Members {
     /// The message with its sender and its receiver, if that is another one.
     pub(super) fn complete(&mut self, seen: &Seen, quirks: Quirks) -> Option<Seen> {
-        let mut message = Some(seen.message).filter(|_| quirks.is_described)?;
+        let mut message = quirks.is_described.then_some(seen.message)?;
         let group = message.group;
         if quirks.members_are_nodes {
             [message.from, message.to] =

@@ -161,7 +161,7 @@ impl Reader {
 
     /// Why something was not understood, since the last call.
     pub fn explanations(&mut self) -> Vec<String> {
-        self.known.explanations.as_mut().map(std::mem::take).unwrap_or_default()
+        self.known.explanations.as_mut().map_or_default(std::mem::take)
     }
 
     /// Takes a segment, and passes the messages that it completes to `emit`.

@@ -47,8 +47,8 @@ impl Bench {
 
     fn dial(&mut self, port: u16, seq: u32) {
         let src = Endpoint { port, ..PEER };
-        assert!(self.send(src, NODE, seq, SYN, &[]).is_empty());
-        assert!(self.send(NODE, src, 900, SYN | ACK, &[]).is_empty());
+        assert_eq!(self.send(src, NODE, seq, SYN, &[]), [] as [u64; 0]);
+        assert_eq!(self.send(NODE, src, 900, SYN | ACK, &[]), [] as [u64; 0]);
     }
 
     fn say(&mut self, seq: u32, payload: &[u8]) -> Vec<u64> {

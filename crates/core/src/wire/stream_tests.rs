@@ -16,7 +16,7 @@ impl Out {
     fn take(&mut self, piece: Piece<'_>) {
         match piece {
             Piece::Bytes { bytes, .. } => {
-                assert!(!bytes.is_empty());
+                assert_ne!(bytes, b"");
                 self.bytes.extend(bytes.iter().map(|&b| Some(b)));
             }
             Piece::Gap(missing) => {

@@ -221,7 +221,7 @@ impl Builder<'_> {
     fn event(&mut self, event: Event<'_>, place: Marked) -> Result<(), Stop> {
         let span = self.span(place);
         match event {
-            Event::DocumentStart(..) => {
+            Event::DocumentStart { .. } => {
                 self.documents += 1;
                 if self.documents > 1 {
                     return Err(Box::new(
@@ -232,25 +232,25 @@ impl Builder<'_> {
                 }
                 Ok(())
             }
-            Event::Scalar(text, style, anchor, tag) => {
+            Event::Scalar { value: text, style, anchor_id: anchor, tag, .. } => {
                 self.refuse_tag(tag.is_some(), place, span);
                 let is_typed = tag.as_ref().map(|tag| !tag.to_string().ends_with("str"));
-                let plain = is_typed.unwrap_or(style == ScalarStyle::Plain);
+                let plain = is_typed.unwrap_or(matches!(style, ScalarStyle::Plain { .. }));
                 let value = Value::Scalar { text: text.into_owned(), plain };
                 self.count(1, span)?;
                 self.finish(Node { value, span }, anchor, 1)
             }
-            Event::SequenceStart(_, anchor, tag) => {
+            Event::SequenceStart { anchor_id: anchor, tag, .. } => {
                 self.refuse_tag(tag.is_some(), place, span);
                 self.open(Items::List(Vec::new()), anchor, span)
             }
-            Event::MappingStart(_, anchor, tag) => {
+            Event::MappingStart { anchor_id: anchor, tag, .. } => {
                 self.refuse_tag(tag.is_some(), place, span);
                 let places = HashMap::new();
                 self.open(Items::Map { entries: Vec::new(), key: None, places }, anchor, span)
             }
-            Event::SequenceEnd | Event::MappingEnd => self.close(),
-            Event::Alias(id) => {
+            Event::SequenceEnd { .. } | Event::MappingEnd { .. } => self.close(),
+            Event::Alias { anchor_id: id, .. } => {
                 let Some((_, size)) = self.anchors.get(&id) else {
                     return Err(Box::new(
                         Diagnostic::error("this alias is inside the value that it repeats")

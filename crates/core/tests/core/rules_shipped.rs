@@ -70,7 +70,7 @@ fn leader_cuts_off_who_leads_in_whatever_cluster_is_found() {
 
 #[test]
 fn healthy_has_no_rules() {
-    assert!(shipped("healthy", &[]).rules.is_empty());
+    assert_eq!(shipped("healthy", &[]).rules, []);
 }
 
 #[test]

@@ -8,7 +8,7 @@ use std::path::Path;
 const CLUSTER: &str = "cluster: { nodes: { n1: 10.77.0.1:2380, n2: 10.77.0.2:2380 } }\n";
 
 fn first_error(report: &Report) -> String {
-    report.errors().next().map(|error| error.message.clone()).unwrap_or_default()
+    report.errors().next().map_or_default(|error| error.message.clone())
 }
 
 fn refused(path: &Path) -> String {

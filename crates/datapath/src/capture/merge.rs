@@ -131,7 +131,7 @@ mod tests {
         for (ms, fingerprint) in [(1, 5), (2, 7), (4, 7), (8, 8), (10, 5)] {
             merge.copied(record(ms, fingerprint), None);
         }
-        assert!(times(&mut merge, Some(200)).is_empty());
+        assert_eq!(times(&mut merge, Some(200)), [] as [u64; 0]);
         assert_eq!(times(&mut merge, Some(204)), [1, 3, 4], "that of 2 ms is the one judged at 3");
         assert_eq!(times(&mut merge, None), [9, 10]);
     }

@@ -17,11 +17,12 @@ use super::comment::{Answered, comment};
 use super::{Fate, Kind, Own, Record};
 use pcap_file::pcapng::blocks::ENHANCED_PACKET_BLOCK;
 use pcap_file::pcapng::blocks::interface_description::{
-    InterfaceDescriptionBlock, InterfaceDescriptionOption,
+    InterfaceDescriptionBlock, InterfaceDescriptionOption, InterfaceTsResolution,
 };
+use pcap_file::pcapng::blocks::opt_common::CommonOption;
 use pcap_file::pcapng::blocks::section_header::{SectionHeaderBlock, SectionHeaderOption};
-use pcap_file::pcapng::{PcapNgWriter, RawBlock};
-use pcap_file::{DataLink, Endianness, PcapError};
+use pcap_file::pcapng::{PcapNgWriteError, PcapNgWriter, RawBlock};
+use pcap_file::{DataLink, Endianness};
 use raftq_common::number::{to_u16, to_u32, to_usize};
 use raftq_common::time::Nanos;
 use raftq_core::engine::Token;
@@ -430,9 +431,9 @@ impl Packet {
 }
 
 /// The cause of an error of the library, which its text does not contain.
-fn plain(error: PcapError) -> io::Error {
+fn plain(error: PcapNgWriteError) -> io::Error {
     match error {
-        PcapError::IoError(e) => e,
+        PcapNgWriteError::Io(e) => e,
         other => io::Error::other(other),
     }
 }
@@ -442,7 +443,7 @@ fn begin<W: Write>(out: W, table: &Table, head: &str) -> io::Result<PcapNgWriter
     let section = SectionHeaderBlock {
         endianness: Endianness::Little,
         options: vec![
-            SectionHeaderOption::Comment(Cow::Owned(clipped)),
+            SectionHeaderOption::Common(CommonOption::Comment(Cow::Owned(clipped))),
             SectionHeaderOption::UserApplication(Cow::Borrowed(concat!(
                 "raftq ",
                 env!("CARGO_PKG_VERSION")
@@ -464,8 +465,7 @@ fn begin<W: Write>(out: W, table: &Table, head: &str) -> io::Result<PcapNgWriter
             options: vec![
                 InterfaceDescriptionOption::IfName(Cow::Owned(name)),
                 InterfaceDescriptionOption::IfDescription(Cow::Owned(what)),
-                // Nanoseconds.
-                InterfaceDescriptionOption::IfTsResol(9),
+                InterfaceDescriptionOption::IfTsResol(InterfaceTsResolution::NANO),
             ],
         })
         .map_err(plain)?;

@@ -122,7 +122,7 @@ impl Running {
     /// The options that connect to it, for a command that is printed. They have no secret.
     #[must_use]
     pub fn connect_words(&self) -> Vec<String> {
-        self.adapter.public_settings().map(|it| it.words()).unwrap_or_default()
+        self.adapter.public_settings().map_or_default(|it| it.words())
     }
 
     /// Whether nodes that a fault has ended can be brought back.
@@ -212,7 +212,7 @@ impl Running {
                 );
             }
             let roles = Roles::start(&adapter, &places, Path::new("/proc/self/ns/net"));
-            let view = |i| roles.as_ref().map(|it| it.view(i)).unwrap_or_default();
+            let view = |i| roles.as_ref().map_or_default(|it| it.view(i));
             (member_states::reported(&names, view), lost(&view))
         }
     }
@@ -275,7 +275,7 @@ impl Running {
         directory: &Path,
     ) -> Result<(Cluster, Host), Error> {
         let (target, allows) = (&self.wanted.target, self.wanted.allows);
-        let all = Arc::new(fleet.map(Fleet::foreign).unwrap_or_default());
+        let all = Arc::new(fleet.map_or_default(Fleet::foreign));
         let machine = |_: &[NodePlace], node| -> Result<Box<dyn Machine>, Error> {
             let origin =
                 target.deployment.as_ref().map_or("a running cluster".into(), ToString::to_string);

@@ -62,7 +62,7 @@ pub(super) fn check(
     {
         return (Outcome::Missing, format!("no term of `{name}` was seen; correct `group`"));
     }
-    let mut groups = wire.map(|wire| on_wire(wire, &is_named, start)).unwrap_or_default();
+    let mut groups = wire.map_or_default(|wire| on_wire(wire, &is_named, start));
     let is_older = |group: &Group| group.changes.iter().any(|change| change.at < from);
     if !groups.iter().any(is_older) {
         match found.reported.as_deref() {

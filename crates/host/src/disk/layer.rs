@@ -8,10 +8,10 @@ use super::reads_writes::Call;
 use super::{caller, nameless, path_of};
 use crate::lock;
 use fuser::{
-    BsdFileFlags, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo,
-    InitFlags, KernelConfig, LockOwner, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate,
-    ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyOpen, ReplyStatfs, ReplyWrite,
-    ReplyXattr, Request, TimeOrNow, WriteFlags,
+    FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo, InitFlags,
+    KernelConfig, LockOwner, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData,
+    ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyOpen, ReplyStatfs, ReplyWrite, ReplyXattr,
+    Request, SecurityContext, SetAttr, TimeOrNow, WriteFlags,
 };
 use nix::errno::Errno;
 use nix::libc::{S_ISGID, UTIME_NOW, UTIME_OMIT};
@@ -27,7 +27,7 @@ use std::os::unix::fs as unix;
 use std::os::unix::fs::{DirEntryExt, MetadataExt, PermissionsExt};
 use std::path::Path;
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, UNIX_EPOCH};
 
 /// How long the kernel keeps names and sizes. Damage changes them behind its back.
 const TTL: Duration = Duration::from_millis(100);
@@ -75,6 +75,20 @@ fn timespec(time: Option<TimeOrNow>) -> io::Result<Timespec> {
         Some(TimeOrNow::SpecificTime(time)) => {
             time.duration_since(UNIX_EPOCH).map_or_else(|it| of(it.duration()).map(|it| -it), of)
         }
+    }
+}
+
+/// As `mknodat` takes it.
+fn node_type(kind: FileType) -> rustix::fs::FileType {
+    use rustix::fs::FileType as Type;
+    match kind {
+        FileType::NamedPipe => Type::Fifo,
+        FileType::CharDevice => Type::CharacterDevice,
+        FileType::BlockDevice => Type::BlockDevice,
+        FileType::Directory => Type::Directory,
+        FileType::RegularFile => Type::RegularFile,
+        FileType::Symlink => Type::Symlink,
+        FileType::Socket => Type::Socket,
     }
 }
 
@@ -144,6 +158,8 @@ impl Filesystem for Layer {
         // Otherwise reads queue behind mapped pages that wait to be written.
         let _ = config.set_max_background(u16::MAX);
         let _ = config.set_congestion_threshold(u16::MAX);
+        // Otherwise a short direct write fails with EIO, and the parts of a long one are reordered.
+        config.remove_capabilities(InitFlags::FUSE_ASYNC_DIO);
         Ok(())
     }
 
@@ -166,18 +182,8 @@ impl Filesystem for Layer {
         &self,
         _: &Request,
         inode: INodeNo,
-        mode: Option<u32>,
-        uid: Option<u32>,
-        gid: Option<u32>,
-        size: Option<u64>,
-        accessed: Option<TimeOrNow>,
-        modified: Option<TimeOrNow>,
-        _: Option<SystemTime>,
+        SetAttr { mode, uid, gid, size, atime: accessed, mtime: modified, .. }: SetAttr,
         _: Option<FileHandle>,
-        _: Option<SystemTime>,
-        _: Option<SystemTime>,
-        _: Option<SystemTime>,
-        _: Option<BsdFileFlags>,
         _: bool,
         reply: ReplyAttr,
     ) {
@@ -186,7 +192,9 @@ impl Filesystem for Layer {
             if uid.or(gid).is_some() {
                 unix::chown(&path, uid, gid)?;
             }
-            mode.map_or(Ok(()), |mode| fs::set_permissions(&path, Permissions::from_mode(mode)))?;
+            if let Some(mode) = mode {
+                fs::set_permissions(&path, Permissions::from_mode(mode.bits().into()))?;
+            }
             if let Some(size) = size {
                 if size != file.metadata()?.len() {
                     below.inodes.known(inode, |it| it.resize(size));
@@ -218,16 +226,18 @@ impl Filesystem for Layer {
         _: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        _: u32,
+        kind: FileType,
+        mode: fuser::Mode,
+        _: fuser::Mode,
         device: u32,
         owner: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
-        let kind = rustix::fs::FileType::from_raw_mode(mode);
+        let kind = node_type(kind);
         let make =
             move |path: &Path| Ok(rustix::fs::mknodat(CWD, path, kind, Mode::RUSR, device.into())?);
-        self.make((parent, name), (owner, Some(mode)), make, |it| entry(reply, it));
+        self.make((parent, name), (owner, Some(mode.bits().into())), make, |it| entry(reply, it));
     }
 
     fn mkdir(
@@ -235,13 +245,14 @@ impl Filesystem for Layer {
         _: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        _: u32,
+        mode: fuser::Mode,
+        _: fuser::Mode,
         owner: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
         let make = |path: &Path| fs::create_dir(path);
-        self.make((parent, name), (owner, Some(mode)), make, |it| entry(reply, it));
+        self.make((parent, name), (owner, Some(mode.bits().into())), make, |it| entry(reply, it));
     }
 
     fn symlink(
@@ -251,6 +262,7 @@ impl Filesystem for Layer {
         name: &OsStr,
         target: &Path,
         owner: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
         let target = target.to_owned();
@@ -263,33 +275,40 @@ impl Filesystem for Layer {
         by: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        _: u32,
-        _: i32,
+        mode: fuser::Mode,
+        _: fuser::Mode,
+        _: OpenFlags,
         _: bool,
         owner: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyCreate,
     ) {
         let make = |path: &Path| File::create_new(path).map(drop);
-        self.make((parent, name), (owner, Some(mode)), make, self.created(by, TTL, reply));
+        self.make(
+            (parent, name),
+            (owner, Some(mode.bits().into())),
+            make,
+            self.created(by, TTL, reply),
+        );
     }
 
     fn tmpfile(
         &self,
         by: &Request,
         parent: INodeNo,
-        mode: u32,
-        _: u32,
-        _: i32,
+        mode: fuser::Mode,
+        _: fuser::Mode,
+        _: OpenFlags,
         _: bool,
         owner: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyCreate,
     ) {
         let make = move |below: &Backend, directory: &File| {
             let file = nameless(&path_of(directory))?;
             let inherits = directory.metadata()?.mode() & S_ISGID != 0;
             unix::fchown(&file, Some(owner.uid), (!inherits).then_some(owner.gid))?;
-            file.set_permissions(Permissions::from_mode(mode))?;
+            file.set_permissions(Permissions::from_mode(mode.bits().into()))?;
             // Some kernels take this link away themselves, and the others ask again.
             below.fresh(below.inodes.add(file)?).map(|new| FileAttr { nlink: 1, ..new })
         };
@@ -413,10 +432,10 @@ impl Filesystem for Layer {
         _: FileHandle,
         at: u64,
         len: u64,
-        mode: i32,
+        mode: fuser::FallocateFlags,
         reply: ReplyEmpty,
     ) {
-        let mode = FallocateFlags::from_bits_retain(mode.cast_unsigned());
+        let mode = FallocateFlags::from_bits_retain(mode.bits().cast_unsigned());
         let allocate =
             move |below: &Backend, it: &File| below.cache.allocate(it, mode, at..at + len);
         self.below.with_file((Operation::Write, inode), allocate, |it| reply!(reply, it));
@@ -446,12 +465,13 @@ impl Filesystem for Layer {
         inode: INodeNo,
         name: &OsStr,
         value: &[u8],
-        flags: i32,
+        flags: fuser::XattrFlags,
         _: u32,
+        _: bool,
         reply: ReplyEmpty,
     ) {
         let (name, value) = (name.to_owned(), value.to_vec());
-        let flags = XattrFlags::from_bits_retain(flags.cast_unsigned());
+        let flags = XattrFlags::from_bits_retain(flags.bits().cast_unsigned());
         let set = move |_: &Backend, it: &File| {
             Ok(rustix::fs::setxattr(path_of(it), name, &value, flags)?)
         };

@@ -4,33 +4,46 @@
 //! The mark is the fraction of the second in which a file was last changed. Unlike an extended
 //! attribute, that exists on tmpfs and for links, and is gone once the user has changed the file.
 
-use nix::fcntl::AT_FDCWD;
-use nix::sys::stat::{UtimensatFlags, utimensat};
+use nix::fcntl::{AT_FDCWD, AtFlags};
+use nix::sys::stat::{UtimensatFlags, fstatat, utimensat};
 use nix::sys::time::TimeSpec;
 use raftq_common::time::Nanos;
+use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
-use walkdir::WalkDir;
+use walkdir::cursor::Cursor;
 
 const NANOSECONDS: i64 = 723_870_001;
 
 /// Marks this file, or those below this directory, if they were changed after a time `since` 1970.
 /// The node may have had another file at the same path, in a mount of its own.
 pub(crate) fn mark(path: &Path, since: Nanos) {
-    for entry in WalkDir::new(path).follow_root_links(false).same_file_system(true) {
-        let Ok(entry) = entry else { continue };
-        let Ok(was) = entry.metadata() else { continue };
-        // The times of files lag behind the clock.
-        let changed_by = Nanos::from_secs(was.ctime().unsigned_abs() + 2);
-        if was.is_dir() || changed_by < since {
-            continue;
-        }
-        let seconds = was.mtime() - i64::from(was.mtime_nsec() < NANOSECONDS);
-        let (time, flags) = (TimeSpec::new(seconds, NANOSECONDS), UtimensatFlags::NoFollowSymlink);
-        if let Err(e) = utimensat(AT_FDCWD, entry.path(), &TimeSpec::UTIME_OMIT, &time, flags) {
+    let mut walk = Cursor::builder().follow_root_links(false).same_file_system(true).build(path);
+    while let Some(found) = walk.next() {
+        let Ok(found) = found else { continue };
+        let entry = found.dir_entry();
+        // By its open directory, which nobody can exchange for a link in the meantime.
+        let (parent, name) = match found.parent() {
+            Some(parent) => (parent.as_fd(), Path::new(entry.file_name())),
+            None => (AT_FDCWD, entry.path()),
+        };
+        if !entry.file_type().is_dir()
+            && let Err(e) = mark_file(parent, name, since)
+        {
             log::debug!("{} was not marked: {e}", entry.path().display());
         }
     }
+}
+
+fn mark_file(parent: BorrowedFd<'_>, name: &Path, since: Nanos) -> nix::Result<()> {
+    let was = fstatat(parent, name, AtFlags::AT_SYMLINK_NOFOLLOW)?;
+    // The times of files lag behind the clock.
+    if Nanos::from_secs(was.st_ctime.unsigned_abs() + 2) < since {
+        return Ok(());
+    }
+    let time =
+        TimeSpec::new(was.st_mtime - i64::from(was.st_mtime_nsec < NANOSECONDS), NANOSECONDS);
+    utimensat(parent, name, &TimeSpec::UTIME_OMIT, &time, UtimensatFlags::NoFollowSymlink)
 }
 
 pub(super) fn is_marked(path: &Path) -> bool {

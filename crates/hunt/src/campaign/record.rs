@@ -88,7 +88,7 @@ impl Hunt {
             }
         }
         let host = ended.host.as_ref().map_or(String::new(), |host| format!(" on {host}"));
-        let why = why.map(|why| format!(": {}", whole_line(&why))).unwrap_or_default();
+        let why = why.map_or_default(|why| format!(": {}", whole_line(&why)));
         Ok(format!("{seconds:5.0} s  run {number}{host}{effort}, {word}{why}"))
     }
 }
@@ -150,7 +150,7 @@ fn judge(
     let all = [None].into_iter().chain(doubts.into_iter().map(Some)).filter_map(read);
     let found = all.min_by_key(|found| state.known.has(found));
     let proven = found.as_ref().filter(|found| !found.is_unproven);
-    let blamed = proven.map(|found| found.moves.as_slice()).unwrap_or_default();
+    let blamed = proven.map_or_default(|found| found.moves.as_slice());
     let reached = state.coverage.learn(plan, &run, shown, blamed);
     if let Some(found) = found {
         return add(state, found, violates_safety);

@@ -2,13 +2,14 @@
 
 mod report;
 
+use crate::calls;
 use crate::moves::message_of;
 use crate::pairs::attempt::{Attempt, with_unplanned};
+use crate::pairs::client_state;
 use crate::pairs::disturbance::Disturbance;
 use crate::pairs::evidence::Evidence;
 use crate::pairs::file_points::{FilePoints, row_of};
 use crate::pairs::situation::Situation;
-use crate::pairs::{calls, client_state};
 use crate::plan::Plan;
 use crate::situations::Observations;
 use raftq_common::file_operations::FilePoint;

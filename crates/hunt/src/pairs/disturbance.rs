@@ -1,8 +1,8 @@
 //! The faults that a node meets in a situation. A correct system survives each of them.
 
-use super::calls;
 use super::evidence::Evidence;
 use super::situation::{Scene, Situation};
+use crate::calls;
 use crate::fault::Fault;
 use crate::script::Script;
 use crate::step::{Action, Event, Nodes, Packets, Step, Wait};

@@ -13,7 +13,6 @@
 //! ```
 
 pub(super) mod attempt;
-pub(super) mod calls;
 pub(super) mod chain;
 pub(super) mod client_state;
 pub(super) mod disturbance;

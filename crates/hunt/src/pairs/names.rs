@@ -1,8 +1,8 @@
 //! The names by which `--moves` selects pairs.
 
-use super::calls::Calls;
 use super::disturbance::Disturbance;
 use super::situation::Situation;
+use crate::calls::Calls;
 
 /// The released move that ended nodes at a file operation.
 const AT_DISK: &str = "end nodes at a sync or rename";

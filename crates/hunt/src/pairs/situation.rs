@@ -1,7 +1,7 @@
 //! The situations that raftq can bring about and observe.
 
-use super::calls;
 use super::evidence::Evidence;
+use crate::calls;
 use crate::fault::Fault;
 use crate::script::{ActiveStep, Script};
 use crate::step::{Action, Event, Nodes, Packets, Step};

@@ -7,7 +7,6 @@ use crate::settings::label;
 use crate::setup::{ALONE, Members, WITH_OTHER};
 use fastrand::Rng;
 use raftq_harness::cluster::MemberState;
-use std::collections::BTreeSet;
 
 /// The weight of the usual runs. Each other kind has 1.
 const VOTERS_WEIGHT: f64 = 8.0;
@@ -49,12 +48,4 @@ impl Planner<'_> {
         self.history.efforts.charge(&picked.key, 1.0);
         picked.goal
     }
-}
-
-/// Leaves out what a run cannot have with a node in this state.
-pub(crate) fn restrict(faults: &mut BTreeSet<Fault>, state: MemberState) {
-    // A learner may refuse all requests.
-    let is_refused =
-        |fault| state != MemberState::Removed && matches!(fault, Fault::Defragment | Fault::Call);
-    faults.retain(|fault| !fault.wipes() && !is_refused(*fault));
 }

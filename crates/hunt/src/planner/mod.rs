@@ -220,7 +220,7 @@ impl Planner<'_> {
         for (tried, setup) in setups.flat_map(|setup| [setup, setup.with_disks()]).enumerate() {
             let draft = self.draft(setup, number, tried / 2);
             let mut goals = MoveGoals::new(&draft.profile, self.selection, &self.space.spent);
-            let mut first = opening().map(|opening| opening.moves).unwrap_or_default();
+            let mut first = opening().map_or_default(|opening| opening.moves);
             let at_start = openings::at_start();
             if self.selection.includes(&at_start.name)
                 && draft.profile.faults.contains(&Fault::FirstStart)

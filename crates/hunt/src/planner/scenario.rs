@@ -49,7 +49,7 @@ impl Draft {
         }
         if let Members::WithOther(state) = setup.members {
             plan.scenario["cluster"]["members"] = json!({ members::OTHER: state.word() });
-            members::restrict(&mut faults, state);
+            crate::setup::restrict(&mut faults, state);
         }
         let others = plan.scenario["cluster"]["members"].as_object().map_or(0, Map::len);
         let voters = plan.nodes().unwrap_or(3) - others as u64;

@@ -1,7 +1,8 @@
 //! The moves and pairs that the user has asked for.
 
+use crate::calls::Calls;
 use crate::moves::{self, openings};
-use crate::pairs::{self, calls::Calls};
+use crate::pairs;
 use raftq_common::Error;
 use raftq_common::text::shown;
 

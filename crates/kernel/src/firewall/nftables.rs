@@ -123,7 +123,7 @@ pub fn replace(family: Family, chains: &[Jumps]) -> io::Result<()> {
             |jump| change(NEWRULE, APPEND).attr(RULE_EXPRESSIONS | NESTED, &expressions(jump));
         changes.extend(jumps.iter().map(add));
     }
-    let socket = Socket::new(NETLINK_NETFILTER as isize)?;
+    let socket = Socket::new(NETLINK_NETFILTER)?;
     let result = netlink::exchange_on(&socket, transaction(changes));
     // The new rules are in force, but closing waits some 20 ms until the former ones are freed.
     drop(std::thread::Builder::new().spawn(move || drop(socket)));

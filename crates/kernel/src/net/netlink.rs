@@ -80,7 +80,7 @@ pub fn attribute(kind: u16, value: &[u8]) -> Vec<u8> {
 /// Sends the messages in one piece and reads answers until an error
 /// arrives, or the kernel reports the end of a dump or of an acknowledged request.
 pub fn exchange(protocol: i32, messages: Vec<Message>) -> io::Result<Vec<Reply>> {
-    exchange_on(&Socket::new(protocol as isize)?, messages)
+    exchange_on(&Socket::new(protocol)?, messages)
 }
 
 /// Like [`exchange`], with a new socket that the caller closes.

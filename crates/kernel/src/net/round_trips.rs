@@ -118,7 +118,7 @@ impl Stacks {
                     Some(sharing) => sharing.who(by_end, end, other),
                     None => by_end.get(&end).copied().or(*by_addr.get(&end.addr)?),
                 };
-                let alone = Some(stack.local[0]).filter(|_| stack.local.len() == 1);
+                let alone = (stack.local.len() == 1).then(|| stack.local[0]);
                 let from = alone.or_else(|| who(sock.local, sock.remote));
                 let (Some(from), Some(to)) = (from, who(sock.remote, sock.local)) else { continue };
                 if from != to {

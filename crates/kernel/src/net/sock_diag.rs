@@ -5,6 +5,7 @@
 //! because that takes milliseconds. IPv4 addresses are returned mapped to IPv6, so that callers see
 //! one kind of address.
 
+use libc::NETLINK_SOCK_DIAG;
 use netlink_packet_core::{
     NLM_F_DUMP, NLM_F_REQUEST, NetlinkHeader, NetlinkMessage, NetlinkPayload, Nla as _,
 };
@@ -12,7 +13,6 @@ use netlink_packet_sock_diag::SockDiagMessage;
 use netlink_packet_sock_diag::constants::{AF_INET, AF_INET6};
 use netlink_packet_sock_diag::inet::nlas::Nla;
 use netlink_packet_sock_diag::inet::{ExtensionFlags, InetRequest, InetResponse, SocketId};
-use netlink_sys::protocols::NETLINK_SOCK_DIAG;
 use netlink_sys::{Socket, SocketAddr as KernelAddr};
 use nix::sys::socket::{setsockopt, sockopt};
 use nix::sys::time::{TimeVal, TimeValLike};
@@ -226,8 +226,7 @@ impl Diag {
 
     fn receive(&mut self) -> io::Result<usize> {
         loop {
-            let mut room = &mut self.buffer[..];
-            match self.socket.recv(&mut room, libc::MSG_TRUNC) {
+            match self.socket.recv(&mut self.buffer, libc::MSG_TRUNC) {
                 Ok(len) if len > BUFFER_LEN => {
                     let text = format!("the kernel's list of sockets had {len} bytes at once");
                     return Err(io::Error::new(io::ErrorKind::InvalidData, text));

@@ -377,7 +377,7 @@ mod tests {
         assert_eq!(kernel.held, [65]);
         out.late(65, LateVerdict::Accept).expect("no bytes");
         assert_eq!(receive(&mut kernel, &mut out, 70..134, PacketVerdict::Drop), 3);
-        assert!(kernel.held.is_empty());
+        assert_eq!(kernel.held, [] as [u32; 0]);
     }
 
     #[test]

@@ -89,7 +89,7 @@ impl Hosts {
             1 => "the fault was applied again after a restart".to_owned(),
             n => format!("the fault was applied again after {n} restarts"),
         };
-        let before = remark.map(|remark| remark + "; ").unwrap_or_default();
+        let before = remark.map_or_default(|remark| remark + "; ");
         Ok(Observed::Done(Some(before + &restarts)))
     }
 

@@ -194,7 +194,7 @@ impl Foreign {
     #[must_use]
     pub fn pids(&self, node: usize) -> Vec<u32> {
         let site = self.site().ok().filter(|_| self.is_local());
-        site.map(|(site, _)| site.pids(node)).unwrap_or_default()
+        site.map_or_default(|(site, _)| site.pids(node))
     }
 
     /// The network namespace of a node.

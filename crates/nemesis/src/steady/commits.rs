@@ -44,7 +44,7 @@ impl SteadyState {
     /// What the nodes show now. Does not wait.
     pub(crate) fn commits(&self) -> ReportedCommits {
         let health = self.health(Duration::ZERO);
-        let responses = self.quorum.get().map(Polling::responses).unwrap_or_default();
+        let responses = self.quorum.get().map_or_default(Polling::responses);
         let are_asked = (0..health.nodes.len()).all(|node| self.found.is_asked(node));
         let is_led = health.leader.is_some() && health.membership().is_quorum(NodeBits::MAX);
         let response = |it: Polled<_>| {

@@ -122,7 +122,7 @@ impl SteadyState {
         loop {
             state.found.check_one_cluster()?;
             state.look_at_ports();
-            let responses = state.problems.as_ref().map(Polling::responses).unwrap_or_default();
+            let responses = state.problems.as_ref().map_or_default(Polling::responses);
             let mut health = state.health(Duration::ZERO);
             let is_gone = |node| state.found.view(node).is_unreachable;
             // On a busy host, single requests time out.

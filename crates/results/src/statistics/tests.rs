@@ -136,7 +136,7 @@ fn of_fifteen_p_values_four_remain_as_benjamini_and_hochberg_print_it() {
     assert_eq!(adjusted.iter().filter(|p| **p <= ALPHA).count(), 4, "{adjusted:?}");
     assert!(near(adjusted[3], 0.0095 * 15.0 / 4.0), "{adjusted:?}");
     assert!(adjusted.is_sorted(), "{adjusted:?}");
-    assert!(super::adjusted(&[]).is_empty());
+    assert_eq!(super::adjusted(&[]), [] as [f64; 0]);
 }
 
 #[test]

@@ -124,7 +124,7 @@ impl Sender {
                     flush(stream, waiting)?;
                     return Ok(Taken::Refused);
                 }
-                waiting.extend(frame.map(Frame::encode).unwrap_or_default());
+                waiting.extend(frame.map_or_default(Frame::encode));
                 flush(stream, waiting)?;
                 Ok(if waiting.is_empty() { Taken::Whole } else { Taken::Waiting })
             }

@@ -12,6 +12,7 @@ use portable_pty::{Child, CommandBuilder, MasterPty, PtySize, native_pty_system}
 use raftq_common::clock::wait_for;
 use std::ffi::OsStr;
 use std::io::{self, Read, Write};
+use std::num::NonZeroU16;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
@@ -61,7 +62,7 @@ impl Terminal {
         let child = pair.slave.spawn_command(command).map_err(io::Error::other)?;
         // Only the program holds the slave side now, so that the reader sees when it is closed.
         drop(pair.slave);
-        let screen = Arc::new(Mutex::new(vt100::Parser::new(size.1, size.0, 0)));
+        let screen = Arc::new(Mutex::new(vt100::Parser::new(cells(size.1), cells(size.0), 0)));
         let closed = Arc::new(AtomicBool::new(false));
         let (written, over) = (Arc::clone(&screen), Arc::clone(&closed));
         let reader = std::thread::Builder::new().name("terminal".into()).spawn(move || {
@@ -92,7 +93,7 @@ impl Terminal {
     #[must_use]
     pub fn rows(&self) -> Vec<String> {
         let parser = self.screen();
-        let columns = parser.screen().size().1;
+        let columns = parser.screen().size().1.get();
         parser.screen().rows(0, columns).collect()
     }
 
@@ -128,7 +129,7 @@ impl Terminal {
 
     /// Changes the size of the terminal, and informs the program.
     pub fn resize(&mut self, size: Size) -> io::Result<()> {
-        self.screen().screen_mut().set_size(size.1, size.0);
+        self.screen().screen_mut().set_size(cells(size.1), cells(size.0));
         self.master.resize(pty_size(size)).map_err(io::Error::other)
     }
 
@@ -183,6 +184,10 @@ impl Drop for Terminal {
             }
         }
     }
+}
+
+fn cells(count: u16) -> NonZeroU16 {
+    NonZeroU16::new(count).unwrap_or(NonZeroU16::MIN)
 }
 
 fn pty_size((cols, rows): Size) -> PtySize {

@@ -74,7 +74,7 @@ fn arms(symbol: &str) -> Option<[bool; 4]> {
 /// A screen as SVG. `title` describes the picture for screen readers.
 #[must_use]
 pub fn picture(screen: &Screen, title: &str) -> String {
-    let (rows, columns) = screen.size();
+    let (rows, columns) = (screen.size().0.get(), screen.size().1.get());
     let (width, height) =
         (f32::from(columns) * WIDE + 2.0 * EDGE, f32::from(rows) * HIGH + 2.0 * EDGE);
     let mut out = format!(
@@ -158,7 +158,7 @@ mod tests {
 
     #[test]
     fn words_colours_and_frames_are_where_they_stand() {
-        let mut parser = vt100::Parser::new(3, 12, 0);
+        let mut parser = vt100::Parser::new(super::super::cells(3), super::super::cells(12), 0);
         parser.process("a \x1b[1;31m<b>\x1b[0m\r\n\u{250c}\u{2500}\x1b[7mx\x1b[0m".as_bytes());
         let svg = picture(parser.screen(), "a & b");
         assert!(svg.contains("<title>a &amp; b</title>"), "{svg}");

@@ -1,7 +1,6 @@
 //! Builds a Go module. Go itself checks each dependency against `go.sum`.
 
 use super::{Project, require, run};
-use crate::adapter::find;
 use crate::{Error, Result};
 use std::path::Path;
 use std::process::Command;
@@ -21,8 +20,7 @@ pub(super) fn build(project: &Project<'_>, work: &Path, binary: &Path) -> Result
     }
     let least = lines().find_map(|words| words.strip_prefix(&["go"])?.first().copied());
     let go = || {
-        // `make setup` puts a Go there if that of the host is too old.
-        let mut go = Command::new(find::tool("go/bin/go"));
+        let mut go = Command::new("go");
         go.current_dir(work).envs([("GOWORK", "off"), ("GO111MODULE", "on")]);
         // The binary runs here, whatever else the user builds for.
         go.env("GOOS", "linux").env_remove("GOARCH");

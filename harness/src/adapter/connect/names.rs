@@ -72,7 +72,7 @@ impl Connection {
             return vec![name.to_owned()];
         }
         let own = nodes.iter().filter(|node| node.0 == at).map(|node| node.1.clone());
-        let found = NAMES_AT.get().map(|names_at| names_at(at)).unwrap_or_default();
+        let found = NAMES_AT.get().map_or_default(|names_at| names_at(at));
         own.chain(found).chain(self.fields.server_names.clone()).chain([at.to_string()]).collect()
     }
 }

@@ -42,7 +42,7 @@ fn the_sections_that_the_document_shows_are_right() {
     let templates = Templates::new();
     let checked = check::read(&file, "README.md", &["stale"], &templates);
     let checked = checked.unwrap_or_else(|e| panic!("{e}"));
-    assert_eq!((sections.len(), checked.file.secrets.len()), (5, 2));
+    assert_eq!((sections.len(), checked.file.secrets.len()), (6, 2));
     assert_eq!(checked.file.operations[&Operation::Read].promise, Promise::Stale);
 }
 

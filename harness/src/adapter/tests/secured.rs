@@ -1,9 +1,9 @@
 //! TLS, headers and secrets, with certificates and servers created by the tests.
 
 use super::*;
+use crate::adapter::tls::provider;
 use crate::owner::Scratch;
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
-use rustls::crypto::CryptoProvider;
 use rustls::server::WebPkiClientVerifier;
 use rustls::{RootCertStore, ServerConfig, ServerConnection, StreamOwned};
 use std::fs;
@@ -29,12 +29,6 @@ fn certificates(directory: &Path) {
         write(&format!("{name}.pem"), params.signed_by(&key, &issuer).expect("signed").pem());
         write(&format!("{name}.key"), key.serialize_pem());
     }
-}
-
-/// The crypto provider of ureq, whose TLS is tested here.
-#[expect(deprecated, reason = "it warns that ring has no post-quantum algorithms")]
-fn provider() -> Arc<CryptoProvider> {
-    Arc::new(rustls::crypto::ring::default_provider())
 }
 
 /// A node with TLS that sends one response per connection. Its thread returns the requests that it
@@ -200,5 +194,5 @@ fn logs_of_other_programs_lose_secrets_and_nothing_else() {
     let log = nodes.join("n1.log");
     fs::write(&log, text(TOKEN)).expect("a log");
     adapter.erase_secrets(directory.path()).expect("they can be overwritten");
-    assert!(fs::read_to_string(&log).expect("a log") == text(&"*".repeat(TOKEN.len())));
+    assert_eq!(fs::read_to_string(&log).expect("a log"), text(&"*".repeat(TOKEN.len())));
 }

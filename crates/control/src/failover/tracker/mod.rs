@@ -242,7 +242,7 @@ impl Tracker {
     pub(super) fn missing(&self) -> Vec<String> {
         let ends = self.open.iter().filter_map(|i| self.faults[*i].end);
         let since = ends.max().filter(|_| self.active.is_empty() && self.knows_leader());
-        let missing = since.map(|since| self.members.missing(since)).unwrap_or_default();
+        let missing = since.map_or_default(|since| self.members.missing(since));
         missing.into_iter().map(|node| self.names[node].clone()).collect()
     }
 

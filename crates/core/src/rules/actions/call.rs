@@ -10,7 +10,7 @@ pub(super) const GRAMMAR: Grammar = Grammar {
     word: "call",
     alone: WithoutValue::Needs("call: backup"),
     value: Some(ValueForm {
-        about: "Makes the request with this name in the adapter's `calls`, for each node in `node`.",
+        about: "Makes this request of the adapter's `calls` for each node in `node`.",
         read,
         schema: |_| schemars::json_schema!({ "type": "string" }),
         keys: &[],

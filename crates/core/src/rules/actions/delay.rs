@@ -155,7 +155,7 @@ pub(super) fn compile(
         jitter,
         distribution: table
             .map_or(word, |index| collected.tables[usize::from(index)].distribution(index)),
-        order: fields.order.map(|order| order.value).unwrap_or_default(),
+        order: fields.order.map_or_default(|order| order.value),
         correlation: fields.correlation.map_or(0, |at| at.value.0),
     }
 }

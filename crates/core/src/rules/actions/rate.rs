@@ -168,7 +168,7 @@ fn read(reader: &mut Reader<'_>, node: &Node) -> Option<Written> {
         cell_overhead: fields.cell_overhead.map_or(0, |at| at.value),
         burst: fields.burst.map_or(0, |at| at.value.0),
         limit,
-        per: fields.per.map(|at| at.value).unwrap_or_default(),
+        per: fields.per.map_or_default(|at| at.value),
     };
     let one = rate.takes(1_500, 1);
     let never = |at: &At<Nanos>| at.value > Nanos::ZERO && one > at.value && rate.burst < 1_500;

@@ -35,7 +35,7 @@ pub(crate) fn filter(
     if let Some(wrong) = spoken.needs(&format!("`{key}`"), span) {
         push(wrong.field(format!("where.{key}")));
     }
-    let quirks = spoken.protocol.map(|it| it.quirks).unwrap_or_default();
+    let quirks = spoken.protocol.map_or_default(|it| it.quirks);
     if quirks.has_program {
         let wrong = Diagnostic::error("a decoder program reads a message after it has passed");
         let help = "use roles and events, or conditions on packets such as `payload`";

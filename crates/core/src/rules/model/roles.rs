@@ -34,13 +34,13 @@ impl Pick {
     /// The nodes at these places of the order that the choice determines.
     fn at(self, places: Bits, mut from: Bits) -> Bits {
         let (mut chosen, mut choice) = (0, self.choice);
-        for place in 0..Bits::BITS - places.leading_zeros() {
+        for place in 0..places.bit_width() {
             let skip = choice % u64::from(from.count_ones());
             let mut rest = from;
             for _ in 0..skip {
                 rest &= rest - 1;
             }
-            let one = rest & rest.wrapping_neg();
+            let one = rest.isolate_lowest_one();
             chosen |= if places >> place & 1 == 1 { one } else { 0 };
             from &= !one;
             choice = choice.rotate_right(17).wrapping_mul(0x9e37_79b9_7f4a_7c15);

@@ -117,7 +117,7 @@ impl Rule {
     pub fn always(&self) -> Option<Always> {
         let Filter { proto: _, port: _, flow, narrow, message, every_nth: _, first: _, chance: _ } =
             self.filter;
-        let PacketConditions { offset, dialled: _, size: _, payload: _, flags: _, .. } = narrow;
+        let PacketConditions { offset, .. } = narrow;
         let follows = self.sides.as_ref().is_some_and(OpenSides::follows);
         if message.is_some() || self.on.is_some() || follows {
             return Some(Always::Messages);

@@ -121,7 +121,7 @@ impl Container {
     /// The addresses at which others reach it.
     #[must_use]
     pub fn addresses(&self) -> Vec<IpAddr> {
-        self.network().as_ref().map(links::reachable).unwrap_or_default()
+        self.network().as_ref().map_or_default(links::reachable)
     }
 
     /// The TCP ports at which it listens for others.

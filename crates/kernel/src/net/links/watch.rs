@@ -33,9 +33,9 @@ pub struct AddressWatch {
 impl AddressWatch {
     /// Starts to follow the addresses.
     pub fn open(ns: &NetNs) -> io::Result<Self> {
-        let mut socket = ns.enter(|| Socket::new(NETLINK_ROUTE as isize))??;
+        let socket = ns.enter(|| Socket::new(NETLINK_ROUTE))??;
         socket.bind(&SocketAddr::new(0, GROUPS))?;
-        socket.set_non_blocking(true)?;
+        socket.set_nonblocking(true)?;
         Ok(Self { assigned: dump(ns)?, ns: ns.clone(), socket })
     }
 

@@ -87,8 +87,8 @@ impl GoSecrets {
         Ok(Probe { _event: event })
     }
 
-    fn slots(&self) -> std::slice::ChunksExact<'_, AtomicU64> {
-        self.memory.words().chunks_exact(SLOT_WORDS)
+    fn slots(&self) -> impl Iterator<Item = &[AtomicU64]> {
+        self.memory.words().as_chunks::<SLOT_WORDS>().0.iter().map(|slot| &slot[..])
     }
 
     fn slot(&self, session: &Random) -> Option<&[AtomicU64]> {
@@ -117,8 +117,8 @@ impl Secrets for GoSecrets {
     fn find(&self, session: &Random, label: Label) -> Option<Secret> {
         let words = &self.slot(session)?[1 + label as usize * SECRET_WORDS..][..SECRET_WORDS];
         let (len, mut bytes) = (words[0].load(Ordering::Acquire), [0; 48]);
-        for (bytes, word) in bytes.chunks_exact_mut(8).zip(&words[1..]) {
-            bytes.copy_from_slice(&word.load(Ordering::Relaxed).to_ne_bytes());
+        for (bytes, word) in bytes.as_chunks_mut().0.iter_mut().zip(&words[1..]) {
+            *bytes = word.load(Ordering::Relaxed).to_ne_bytes();
         }
         Secret::new(bytes.get(..usize::try_from(len).ok()?)?)
     }

@@ -179,7 +179,7 @@ fn explain(history: &History<'_>, cycle: &[(usize, Edge)]) -> Verdict {
     let number = |call: &Call| listed.partition_point(|it| *it < (call.begin, call.process)) + 1;
     let sentence = |(i, (_, edge)): (usize, &(usize, Edge))| {
         let (a, b) = (number(calls[i]), number(calls[(i + 1) % calls.len()]));
-        let key = history.keys.get_index(edge.key).map(|(key, _)| text(key)).unwrap_or_default();
+        let key = history.keys.get_index(edge.key).map_or_default(|(key, _)| text(key));
         match edge.reason {
             Reason::WriteWrite => format!("T{a} wrote {key} before T{b}"),
             Reason::WriteRead => format!("T{a} wrote to {key} what T{b} read"),

@@ -174,5 +174,5 @@ fn period(reader: &mut Reader<'_>, node: &Node) -> Option<Duration> {
 
 /// Whether [`period`] could have read this time.
 fn is_period(time: Duration) -> bool {
-    (Duration::from_millis(1)..=Duration::from_secs(20 * 366 * 86_400)).contains(&time)
+    (Duration::from_millis(1)..=Duration::from_hours(20 * 366 * 24)).contains(&time)
 }

@@ -57,7 +57,7 @@ impl Fault for PowerFailure {
         let remark = host.lose_power(self.torn.then_some(context.seed), self.journal_commit)?;
         let Some(why) = host.why_no_layer()? else { return Ok(remark) };
         let partly = "only the page cache was lost, no name or direct write";
-        let torn = remark.map(|kept| kept + "; ").unwrap_or_default();
+        let torn = remark.map_or_default(|kept| kept + "; ");
         context.acted(None, &format!("{torn}{partly}: {why}"))
     }
 

@@ -146,7 +146,7 @@ impl<'v> Parser<'v> {
     }
 
     fn optional(&self) -> Vec<At<'v>> {
-        self.top.get("optional").map(|it| it.items()).unwrap_or_default()
+        self.top.get("optional").map_or_default(|it| it.items())
     }
 
     /// Checks that `optional` has only what the description has.

@@ -239,7 +239,7 @@ impl<'v> Parser<'v> {
             self.keys(at, &[&ARITHMETIC, &["is", "same_as", "bits", "not"]]);
         }
         let text = |at: At<'v>| at.value.as_str().map(str::to_owned);
-        let compared = at.get("is").map(|it| it.items()).unwrap_or_default();
+        let compared = at.get("is").map_or_default(|it| it.items());
         self.claims.compared =
             (compared.into_iter().filter_map(text).collect(), at.get("default").and_then(text));
         let operand = self.operand(at, root, types);

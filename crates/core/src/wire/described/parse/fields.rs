@@ -218,7 +218,7 @@ impl<'v> Parser<'v> {
                 .and_then(|it| self.field(&format!("entries.{key}"), &it, Root::Entry, &inner))
         });
         let ignore = at.get("ignore").map(|it| self.ignored(&it, types));
-        let hashed = at.get("hash").map(|it| it.items()).unwrap_or_default();
+        let hashed = at.get("hash").map_or_default(|it| it.items());
         let with_shape = |at: &At<'v>| {
             let (mut path, of_value) = self.path(at, Root::Entry, types)?;
             // With `ignore` all other fields are compared too, so a wrong path hides nothing.

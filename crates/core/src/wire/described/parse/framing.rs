@@ -90,7 +90,7 @@ impl<'v> Parser<'v> {
                 Framing::Length(Box::new(Layouts { requests: requests?, responses }))
             }
         };
-        let requests = at.get("parts").map(|it| self.parts(&it)).unwrap_or_default();
+        let requests = at.get("parts").map_or_default(|it| self.parts(&it));
         let responses = at.get("responses").and_then(|it| Some(self.parts(&it.get("parts")?)));
         Some((framing, Parts { requests, responses }))
     }

@@ -245,7 +245,7 @@ impl<'v> Parser<'v> {
                 chosen.items().iter().filter_map(|it| self.word(it, &words)).collect();
             unchecked = Invariants::of(|word| !chosen.contains(&word));
         }
-        let quirks = self.top.get("quirks").map(|quirks| quirks.items()).unwrap_or_default();
+        let quirks = self.top.get("quirks").map_or_default(|quirks| quirks.items());
         let excused: Vec<_> =
             quirks.iter().filter_map(|it| self.word(it, &QUIRKS)).flatten().collect();
         let Found { has_granted_vote, has_hash, has_commit, .. } = self.found;

@@ -143,7 +143,7 @@ impl Names {
     }
 
     pub(super) fn fields(&self, message: Option<&str>) -> &[Field] {
-        message.and_then(|name| self.messages.get(name)).map(Vec::as_slice).unwrap_or_default()
+        message.and_then(|name| self.messages.get(name)).map_or_default(Vec::as_slice)
     }
 
     fn type_of(&self, message: &str, field: &Field) -> Option<String> {
@@ -239,7 +239,7 @@ pub fn parsable_proto(text: &str) -> Result<String, &'static str> {
 
 impl<'v> Parser<'v> {
     pub(super) fn proto_files(&mut self) {
-        for file in self.top.get("proto").map(|it| it.items()).unwrap_or_default() {
+        for file in self.top.get("proto").map_or_default(|it| it.items()) {
             self.proto_file(&file);
         }
     }
@@ -261,7 +261,7 @@ impl<'v> Parser<'v> {
             },
             Some,
         )?;
-        let package = file.package.as_ref().map(|it| format!(".{it}")).unwrap_or_default();
+        let package = file.package.as_ref().map_or_default(|it| format!(".{it}"));
         self.proto.add(&package, &file.message_type, &file.enum_type);
         for service in &file.service {
             for method in &service.method {

@@ -117,7 +117,7 @@ impl<'v> Parser<'v> {
         let mut each = Vec::new();
         self.claims.has_items = false;
         self.claims.has_message = outer.get("message").is_some();
-        for level in outer.get("each").map(|it| it.items()).unwrap_or_default() {
+        for level in outer.get("each").map_or_default(|it| it.items()) {
             outer.types[Root::Item.index()] = of_item;
             let (path, inner) = self.path(&level, Root::Item, &outer.types)?;
             if each.len() == LEVELS_MAX {

@@ -187,7 +187,7 @@ impl Etcd {
         };
         let entries = &mut self.entries;
         let body = bodies.iter().find(|body| are_certain(**body, data, to_end, entries))?;
-        let route = asked.map(|asked| asked.route).unwrap_or_default();
+        let route = asked.map_or_default(|asked| asked.route);
         self.dialler = Some(way.other());
         self.answered = asked;
         self.asked.clear();

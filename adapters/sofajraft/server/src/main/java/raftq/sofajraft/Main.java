@@ -54,6 +54,7 @@ public final class Main {
   }
 
   /** Without this, each start would unpack the native library, and reserve 140 MB for the log. */
+  @SuppressWarnings("restricted")
   private static void prepareRocksDb() throws Exception {
     Path classes = Path.of(Main.class.getProtectionDomain().getCodeSource().getLocation().toURI());
     System.load(classes.resolve(Environment.getJniLibraryFileName("rocksdb")).toString());

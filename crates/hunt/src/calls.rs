@@ -15,7 +15,7 @@ pub(crate) fn of(adapter: &Adapter) -> Calls {
 }
 
 /// Its name in pairs. Like the other names, that is never freed.
-pub(super) fn label(call: Keyword) -> &'static str {
+pub(crate) fn label(call: Keyword) -> &'static str {
     static ALL: Mutex<BTreeMap<Keyword, &str>> = Mutex::new(BTreeMap::new());
     let mut all = ALL.lock().unwrap_or_else(PoisonError::into_inner);
     all.entry(call).or_insert_with(|| format!("{PREFIX}{call}").leak())
