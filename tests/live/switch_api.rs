@@ -117,7 +117,7 @@ fn the_command_switches_rules_and_its_errors_suggest_a_fix() {
     second.interrupt();
     let directory = raftq.file("run");
     raftq.interrupt();
-    assert_eq!(sockets(&directory), [] as [PathBuf; 0]);
+    assert_eq!(sockets(&directory), [] as [&Path; 0]);
     let output =
         Command::new(RAFTQ).env("RAFTQ_RUN_DIR", &directory).args(["rules", "list"]).output();
     let output = output.expect("raftq runs");
