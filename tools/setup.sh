@@ -84,7 +84,7 @@ is_at_least() { [ "$(printf '%s\n' "$1" "$2" | sort -V | head -n 1)" = "$2" ]; }
 need() {
     name=$1 needed=$2 how=$3
     shift 3
-    version=$(as_user "$@" 2>/dev/null | grep -oE '[0-9]+(\.[0-9]+)*' | head -n 1) || version=
+    version=$(as_user "$@" 2>/dev/null | sed -n '1s/^[^0-9]*\([0-9.]*\).*/\1/p')
     [ -n "$version" ] || die "setup: $1 is not installed; $name $needed or newer is needed." "$how"
     is_at_least "$version" "$needed" ||
         die "setup: $name $needed or newer is needed, and this $1 is $version." "$how"

@@ -10,7 +10,7 @@ fn main() {
         Path::new(&path).ancestors().nth(levels).expect("it is nested").display().to_string()
     };
     println!("cargo::rustc-env=RAFTQ_ROOT={}", above("CARGO_MANIFEST_DIR", 2));
-    // OUT_DIR is target/PROFILE/build/PACKAGE/out.
-    println!("cargo::rustc-env=RAFTQ_BINARY={}/raftq", above("OUT_DIR", 3));
+    // OUT_DIR is target/PROFILE/build/PACKAGE/HASH/out.
+    println!("cargo::rustc-env=RAFTQ_BINARY={}/raftq", above("OUT_DIR", 4));
     println!("cargo::rerun-if-changed=build.rs");
 }

@@ -204,12 +204,9 @@ pub fn numbers(events: &[Event], what: What) -> Vec<u32> {
     events.iter().filter(|event| event.what == what).filter_map(|event| event.n).collect()
 }
 
-/// Finds the probe program: next to the calling program, or one directory up if that is a test.
+/// Finds the probe program: next to the raftq of this build.
 pub fn find_probe() -> Result<PathBuf> {
-    let name = format!("raftq-probe{}", std::env::consts::EXE_SUFFIX);
-    let here = std::env::current_exe().map_err(|error| Error::new(error.to_string()))?;
-    let directories = here.ancestors().skip(1).take(2).map(Path::to_path_buf);
+    let file = Path::new(crate::RAFTQ).with_file_name("raftq-probe");
     let missing = "raftq-probe is not built; `cargo build -p raftq-testkit` does it";
-    let mut files = directories.map(|directory| directory.join(&name));
-    files.find(|file| file.is_file()).ok_or_else(|| Error::new(missing))
+    if file.is_file() { Ok(file) } else { Err(Error::new(missing)) }
 }
