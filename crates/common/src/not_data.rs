@@ -29,7 +29,8 @@ impl NotData {
     /// Without the data directory.
     #[must_use]
     pub fn listing(patterns: &[String]) -> Self {
-        Self(Vec::new()).with(ALWAYS.split(' ').chain(patterns.iter().map(String::as_str)))
+        let own = patterns.iter().map(String::as_str).filter(|it| !is_for_all_logs(it));
+        Self(Vec::new()).with(ALWAYS.split(' ').chain(own))
     }
 
     /// Adds patterns. A relative one matches the end of a path.
@@ -69,6 +70,14 @@ impl NotData {
     }
 }
 
+/// Whether a pattern such as `*.log` says no more than that logs have no data. It lists nothing,
+/// since it would also match the write-ahead logs of most stores.
+#[must_use]
+pub fn is_for_all_logs(pattern: &str) -> bool {
+    let name = pattern.trim_start_matches(['*', '/']).trim_end_matches('*');
+    pattern.starts_with('*') && LOGS.iter().any(|log| log.trim_matches('*') == name)
+}
+
 /// Whether a file has the name of a log. It is data all the same if its node reads it.
 #[must_use]
 pub fn is_named_like_log(path: &Path) -> bool {
@@ -101,5 +110,12 @@ mod tests {
             assert!(!listed.has(path.as_ref()), "{path}");
         }
         assert!(["*", "/*", "/"].iter().all(|it| own().with([*it]).has_all()));
+    }
+
+    #[test]
+    fn a_pattern_for_all_logs_lists_none() {
+        let lists = |pattern: &str| NotData::listing(&[pattern.into()]).has("/wal/n1.log".as_ref());
+        assert_eq!(["*.log", "**/*.log", "*.log*"].map(lists), [false; 3]);
+        assert_eq!(["n*.log", "wal/*.log", "*"].map(lists), [true; 3]);
     }
 }

@@ -1,14 +1,21 @@
 //! Whether the nodes' data was where faults and restarts treat it as a real host would.
 
 use raftq_common::Error;
+use raftq_common::not_data::is_for_all_logs;
 use raftq_core::rules::host_faults::Observed;
 use raftq_harness::cluster::{Cluster, DiskUse};
 use raftq_harness::system::{Operation, Promise};
 use raftq_results::gap::Missing;
 
 const STORE: &str = "let the nodes store their data in `{{ node.data }}`";
-const IF_NO_DATA: &str =
-    "list files without data in the adapter's `node.not_data`, with `*` for what varies";
+
+fn if_no_data(cluster: &Cluster) -> String {
+    let too_wide = cluster.adapter().not_data().iter().find(|pattern| is_for_all_logs(pattern));
+    let but = too_wide.map_or_default(|it| format!(" (`{it}` is too wide: a log can be data)"));
+    format!(
+        "list files without data in the adapter's `node.not_data`, with `*` for what varies{but}"
+    )
+}
 
 /// Lets only the changes count that the clients' writes may have caused.
 pub(super) fn begin(cluster: &Cluster) -> Result<(), Error> {
@@ -21,10 +28,10 @@ pub(super) fn begin(cluster: &Cluster) -> Result<(), Error> {
 /// did then is not the system's fault.
 pub(super) fn end(cluster: &Cluster) -> Result<Option<String>, Error> {
     let uses = uses(cluster)?;
-    let hint = format!("{STORE}, or use `crash`");
+    let (hint, list) = (format!("{STORE}, or use `crash`"), if_no_data(cluster));
     for (name, used) in &uses {
         if let DiskUse::Bypassed(what) = used {
-            return Ok(Some(format!("the power failure of {name} {what}; {hint}; {IF_NO_DATA}")));
+            return Ok(Some(format!("the power failure of {name} {what}; {hint}; {list}")));
         }
     }
     let names: Vec<&str> = uses.iter().map(|(name, _)| *name).collect();
@@ -42,10 +49,11 @@ pub(super) fn end(cluster: &Cluster) -> Result<Option<String>, Error> {
 /// violation. One node stands for all.
 pub(super) fn other_files(cluster: &Cluster) -> Result<Vec<(Missing, String)>, Error> {
     let all = (0..cluster.size()).map(|i| Ok((cluster.name(i), cluster.other_files(i)?)));
-    let shared = cluster.shared_files()?.map(|what| format!("{what}; {STORE}; {IF_NO_DATA}"));
+    let list = if_no_data(cluster);
+    let shared = cluster.shared_files()?.map(|what| format!("{what}; {STORE}; {list}"));
     let mut gaps = Vec::from_iter(shared.map(|cause| (Missing::Data, cause)));
     for (name, observed) in all.collect::<Result<Vec<_>, Error>>()? {
-        let said = |what| format!("{name} {what}; {STORE}; {IF_NO_DATA}");
+        let said = |what| format!("{name} {what}; {STORE}; {list}");
         match observed {
             Observed::Missed(what) => {
                 return Ok([Missing::Fault, Missing::Data]

@@ -22,7 +22,8 @@ const OF_PRIVATE_TMP: [FreshPlace; 1] = [FreshPlace { from_root: "tmp", at: "/tm
 
 impl Adapter {
     /// The patterns of `node.not_data`.
-    pub(crate) fn not_data(&self) -> &[String] {
+    #[must_use]
+    pub fn not_data(&self) -> &[String] {
         &self.inner.file.node.not_data
     }
 

@@ -223,6 +223,8 @@ fn what_the_first_start_makes_may_be_data_except_for_logs() {
         ("echo same >file; cat file", "other", 2),
         ("echo same >file; cat file", "file", 0),
         ("[ -e file.log ] || echo $$ >file.log; cat file.log", "other", 2),
+        ("[ -e file.log ] || echo $$ >file.log; cat file.log", "'*.log'", 2),
+        ("[ -e file.log ] || echo $$ >file.log; cat file.log", "file.log", 0),
         ("ln -sf log1 file", "other", 2),
         ("mkdir -p file; echo $$ >file/pid", "other", 2),
     ] {
