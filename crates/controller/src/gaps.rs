@@ -167,6 +167,8 @@ impl Controller {
             "its time passed while it was switched off"
         } else if record.agenda.next.is_some_and(|next| next.end <= self.t) {
             "raftq was too late"
+        } else if record.closed.iter().any(|it| matches!(it.end, Some((_, End::RunOver)))) {
+            "it had begun, but had not succeeded when the run ended"
         } else {
             "its time did not come"
         }
