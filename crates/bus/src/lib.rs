@@ -57,6 +57,7 @@ const ROOM: Duration = Duration::from_millis(100);
 /// A connection to the server.
 pub struct Bus {
     client: Client,
+    needs_login: bool,
     prefix: String,
     handle: Handle,
     /// Dropping it ends the thread.
@@ -129,13 +130,19 @@ impl Bus {
                 if attempts > 1 { RECONNECT } else { Duration::ZERO }
             });
             let servers = access.servers()?;
-            let connected = tokio::time::timeout(CONNECT, options.connect(servers)).await;
+            // A task on the client's own thread, so that it sees the server's first greeting. Later
+            // ones ask for a login even if there is a user for guests.
+            let greeted = tokio::spawn(async move {
+                let client = options.connect(servers).await.map_err(|e| e.to_string())?;
+                Ok::<_, String>((client.server_info().auth_required, client))
+            });
+            let connected = tokio::time::timeout(CONNECT, greeted).await;
             let connected = connected.map_err(|_| Error::new("it does not answer"))?;
-            connected.map_err(|e| Error::new(e.to_string()))
+            connected.map_err(|e| Error::new(e.to_string()))?.map_err(Error::new)
         };
-        let client = handle.block_on(connecting);
-        let client = client.context(|| format!("cannot connect to {access}"))?;
-        Ok(Self { client, prefix: access.prefix.clone(), handle, end, thread })
+        let connected = handle.block_on(connecting);
+        let (needs_login, client) = connected.context(|| format!("cannot connect to {access}"))?;
+        Ok(Self { client, needs_login, prefix: access.prefix.clone(), handle, end, thread })
     }
 
     /// The address of this host, as the server sees it.
@@ -149,7 +156,7 @@ impl Bus {
     #[must_use]
     pub fn is_open_to_all(&self, access: &Access) -> bool {
         let without = Access { certificate: None, ..access.clone() };
-        !self.client.server_info().auth_required
+        !self.needs_login
             && (access.certificate.is_none() || Self::connect(&without, "raftq").is_ok())
     }
 
