@@ -38,7 +38,8 @@ fn a_learner_stays_one_through_faults_and_healing() {
 
 #[test]
 fn a_demoted_node_keeps_its_data_and_a_removed_one_is_not_started_again() {
-    let ran = run("hashicorp:quick", "demoted");
+    // In earlier releases, such a node can lead after a restart (pull request 483).
+    let ran = run("hashicorp:v1.5:quick", "demoted");
     assert!(log(&ran, "n1").contains("Suffrage:Nonvoter ID:n1"), "{}", log(&ran, "n1"));
     assert!(!log(&ran, "n1").contains("added to the cluster"));
     let ran = run("embedded", "removed");
