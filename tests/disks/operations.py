@@ -91,7 +91,7 @@ class Operations:
         self.direct = set()
         self.mappings = {}
         # The kernel copies between this file and a mapping, so a bad page is EFAULT, not SIGBUS.
-        self.scratch = os.memfd_create("scratch")
+        self.scratch = libc("memfd_create", b"scratch", 0)
 
     def apply(self, name, *arguments):
         """Returns the operation's result, `Failed` or `SKIPPED`."""

@@ -27,6 +27,8 @@ raftq)
     tar -cP /usr/lib/*/xtables /etc/protocols | tar -x -C files 2>/dev/null
     ;;
 esac
+# It leads the loader to libraries outside its own directories.
+cp --parents -t files /etc/ld.so.cache
 tar -C files -cf layer.tar .
 cat >config.json <<END
 { "architecture": "$(dpkg --print-architecture)", "os": "linux",

@@ -24,7 +24,7 @@ fi
 
 kind=$1
 shift
-export RAFTQ="${RAFTQ:-$(dirname "$1")/../raftq}"
+export RAFTQ="${RAFTQ:-${1%/build/*}/raftq}"
 isolate 127.0.0.1
 mkdir "$LAB"
 export KUBECONFIG="$LAB/kubeconfig" KUBECACHEDIR="$LAB/cache" DOCKER_CONFIG="$LAB/docker-client"

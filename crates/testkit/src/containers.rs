@@ -204,7 +204,8 @@ fn root_file_system(root: &Path) {
     // path.
     let listed = succeed(Command::new("ldd").arg(RAFTQ));
     let libraries = listed.split_whitespace().filter(|word| word.starts_with('/'));
-    for library in libraries {
+    // The cache leads the loader to those outside its own directories.
+    for library in libraries.chain(["/etc/ld.so.cache"]) {
         let to = root.join(library.trim_start_matches('/'));
         fs::create_dir_all(to.parent().expect("it has a directory")).expect("a directory");
         fs::copy(library, to).expect("a library can be copied");

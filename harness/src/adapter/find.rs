@@ -282,8 +282,9 @@ fn own_directories() -> Vec<Searched> {
     let trust = Trust::of_process().with_owner_of(&own);
     let searched =
         |path: &Path| Searched { is_dedicated: false, ..Searched::new(path.into(), &trust) };
-    // Cargo puts test programs one directory deeper.
-    own.ancestors().skip(1).take(2).map(searched).collect()
+    // Cargo puts test programs into `build/PACKAGE/HASH/out` there.
+    let build = own.ancestors().nth(4).filter(|path| path.ends_with("build"));
+    own.parent().into_iter().chain(build.and_then(Path::parent)).map(searched).collect()
 }
 
 /// The directory in which `raftq get` puts programs.
