@@ -34,6 +34,9 @@ fn a_learner_stays_one_through_faults_and_healing() {
         log(&ran, "n2").lines().rfind(|it| it.contains("switched to conf")).map(str::to_owned);
     assert!(last.is_some_and(|it| it.contains("learners=(")), "{}", ran.said());
     assert!(ran.detail("rejoins").contains("all members (4)"), "{}", ran.said());
+    let record = fs::File::open(ran.out.join("wire.jsonl.gz")).expect("a record");
+    let record = std::io::read_to_string(flate2::read::MultiGzDecoder::new(record)).expect("text");
+    assert!(record.contains("wiped"), "what the former n1 has said still counts");
 }
 
 #[test]

@@ -15,7 +15,7 @@ use raftq_harness::adapter::{Admin, Program};
 use raftq_harness::clients::Sessions;
 use raftq_harness::cluster::{self, Cluster, MemberState, Topology};
 use raftq_nemesis::allowed_faults::check_reach;
-use raftq_nemesis::cluster_host::leave_out;
+use raftq_nemesis::cluster_host::{announce_starts, leave_out};
 use raftq_nemesis::host::Host;
 use raftq_results::gap::{Gap, Missing};
 use raftq_results::obligations::{Declared, Obligations};
@@ -203,6 +203,8 @@ impl RunState<'_> {
             let name = cluster.name(node);
             self.say(&format!("changing the members: {name}: {}", state.word()));
             attached.births().inspect(|notifier| notifier.members(true));
+            // A learner starts again without its data.
+            announce_starts(cluster, attached);
             // Some libraries shut a leader down that gives up its own vote.
             let leads = cluster.roles().leader().is_some_and(|(leader, _)| leader == node);
             if let Some(voter) =

@@ -116,7 +116,7 @@ pub(super) fn request(cluster: &Cluster, job: &Job, via: usize) -> JobResult {
 }
 
 /// Has each start of a node announced to the reader of its messages.
-pub(super) fn announce_starts(cluster: &Cluster, to: &Attached) {
+pub fn announce_starts(cluster: &Cluster, to: &Attached) {
     let Some(births) = to.births() else { return };
     cluster.on_start(move |start| {
         births.report(Restarted {

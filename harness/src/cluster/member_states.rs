@@ -51,7 +51,7 @@ impl Cluster {
     pub fn put_into(&self, i: usize, state: MemberState) -> Result<()> {
         self.node(i).state_as_member = Some(state);
         match state {
-            MemberState::Demoted => self.demote(i)?,
+            MemberState::Demoted => self.administer(Admin::Demote, i)?,
             MemberState::Learner | MemberState::Removed => drop(self.remove(i)?),
         }
         if state == MemberState::Learner {
@@ -62,17 +62,5 @@ impl Cluster {
         let has_other = || self.followed_by_all().filter(|leader| *leader != i).map(drop);
         let since = format!("the change of {}", self.name(i));
         self.wait_until(self.adapter.start_within(), &since, has_other)
-    }
-
-    /// A leader hands over first: some systems end one that has lost its vote.
-    fn demote(&self, i: usize) -> Result<()> {
-        let votes = |other: &usize| *other != i && self.node(*other).state_as_member.is_none();
-        if self.followed_by_all() == Some(i)
-            && self.adapter.offers(Admin::Transfer)
-            && let Some(other) = (0..self.size()).find(votes)
-        {
-            self.transfer(other)?;
-        }
-        self.administer(Admin::Demote, i)
     }
 }
