@@ -212,7 +212,7 @@ impl Counts {
 }
 
 /// The bytes that a request may add to the store. `None` for a read.
-fn size(request: &Request) -> Option<u64> {
+pub(super) fn size(request: &Request) -> Option<u64> {
     let bytes = match request {
         _ if request.only_reads() => return None,
         Request::Read { .. }

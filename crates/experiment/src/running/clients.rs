@@ -4,7 +4,8 @@
 //! raftq cannot kill the nodes to end an operation that has no response. So operations with a long
 //! timeout are made by a second thread, which is left behind.
 
-use super::budget::WriteBudget;
+use super::budget::{WriteBudget, size};
+use super::late_writes::LateWrites;
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
 use raftq_common::clock::{Deadline, interrupted};
 use raftq_harness::clients::Sessions;
@@ -36,10 +37,15 @@ impl Hurry {
     }
 }
 
-pub(super) fn limited(sessions: Sessions, budget: Arc<WriteBudget>, hurry: Hurry) -> Sessions {
+pub(super) fn limited(
+    sessions: Sessions,
+    budget: Arc<WriteBudget>,
+    hurry: Hurry,
+    late: LateWrites,
+) -> Sessions {
     Arc::new(move |node| {
-        let (budget, hurry) = (Arc::clone(&budget), hurry.clone());
-        Ok(Box::new(Limited { session: Some(sessions(node)?), worker: None, budget, hurry }))
+        let (budget, hurry, late) = (Arc::clone(&budget), hurry.clone(), late.clone());
+        Ok(Box::new(Limited { session: Some(sessions(node)?), worker: None, budget, hurry, late }))
     })
 }
 
@@ -49,6 +55,7 @@ struct Limited {
     worker: Option<Worker>,
     budget: Arc<WriteBudget>,
     hurry: Hurry,
+    late: LateWrites,
 }
 
 /// A thread that borrows the session for one operation at a time. It ends when this is dropped.
@@ -101,7 +108,12 @@ impl Limited {
 impl Session for Limited {
     fn call(&mut self, request: &Request, limit: Duration) -> Outcome {
         self.budget.admit(request)?;
-        self.send(request, limit).inspect_err(|failure| self.budget.see(failure))
+        self.send(request, limit).inspect_err(|failure| {
+            self.budget.see(failure);
+            if matches!(failure, Failure::Unknown(_)) && size(request).is_some() {
+                self.late.expect_one();
+            }
+        })
     }
 
     fn promise(&self) -> Option<Promise> {

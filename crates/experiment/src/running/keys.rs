@@ -9,6 +9,7 @@
 
 use super::budget::WriteBudget;
 use super::clients::Hurry;
+use super::late_writes::LateWrites;
 use super::{Running, Wanted};
 use raftq_common::Error;
 use raftq_common::clock::{Deadline, interrupted, pause};
@@ -39,8 +40,8 @@ const FIRST_MAX: Duration = Duration::from_secs(20);
 /// How long removing them may take in all, once raftq has to end.
 const ENDING_MAX: Duration = Duration::from_secs(10);
 
-/// A node may keep a request while it knows no leader, and pass it on after its client has given
-/// up. So raftq looks for its keys again after this time, at most so often.
+/// raftq looks for its keys again when no late write is expected any more, but not before this time.
+/// It does that at most so often.
 const LATE_WRITES: Duration = Duration::from_secs(1);
 const LATE_ROUNDS_MAX: usize = 5;
 
@@ -142,6 +143,7 @@ pub(crate) struct Keys {
     prefix: String,
     places: Vec<NodePlace>,
     hurry: Hurry,
+    late: LateWrites,
     /// `None` until a key may have been written, and once they are removed.
     record: Option<Result<Recorded, Error>>,
 }
@@ -155,6 +157,7 @@ impl Keys {
             prefix,
             places: running.places.clone(),
             hurry: running.hurry.clone(),
+            late: running.late.clone(),
             record: None,
         }
     }
@@ -205,7 +208,13 @@ impl Keys {
         let end = OnceLock::new();
         let gives_up =
             || self.hurry.has_begun() && end.get_or_init(|| Deadline::after(ENDING_MAX)).passed();
-        let wait = || (!self.hurry.has_begun()).then(|| pause(LATE_WRITES)).is_some();
+        let wait = || {
+            let (least, goes_on) = (Deadline::after(LATE_WRITES), !self.hurry.has_begun());
+            while !self.hurry.has_begun() && (!least.passed() || self.late.may_come()) {
+                pause(LATE_WRITES / 10);
+            }
+            goes_on
+        };
         remove_all(&self.adapter, &self.places, patience, &gives_up, wait).map_err(|error| {
             record.into_iter().for_each(Recorded::leave);
             Error::with_hint(

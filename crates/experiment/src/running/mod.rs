@@ -6,16 +6,19 @@
 //! clients.rs  sessions that keep to it, and do not delay the end
 //! steady.rs   its state before the faults, and the wait for that state
 //! keys.rs     the prefix of the experiment's keys, and their removal
+//! late_writes.rs  how long a write without a known result may still come
 //! ```
 
 pub mod budget;
 mod clients;
 pub mod keys;
+mod late_writes;
 mod machine;
 pub(crate) mod steady;
 
 use budget::WriteBudget;
 use clients::Hurry;
+use late_writes::LateWrites;
 use machine::ForeignNode;
 use raftq_common::Error;
 use raftq_common::text::shown;
@@ -68,6 +71,7 @@ pub struct Running {
     pub warnings: Vec<String>,
     places: Vec<NodePlace>,
     hurry: Hurry,
+    late: LateWrites,
 }
 
 impl Running {
@@ -116,6 +120,7 @@ impl Running {
             warnings: Vec::new(),
             places,
             hurry: Hurry::default(),
+            late: LateWrites::default(),
         })
     }
 
@@ -178,7 +183,12 @@ impl Running {
 
     /// The same sessions, within that budget.
     pub(super) fn limit(&self, sessions: Sessions) -> Sessions {
-        clients::limited(sessions, Arc::clone(&self.wanted.budget), self.hurry.clone())
+        clients::limited(
+            sessions,
+            Arc::clone(&self.wanted.budget),
+            self.hurry.clone(),
+            self.late.clone(),
+        )
     }
 
     /// From now on nothing waits long for the cluster.
