@@ -40,7 +40,7 @@ const FIRST_MAX: Duration = Duration::from_secs(20);
 /// How long removing them may take in all, once raftq has to end.
 const ENDING_MAX: Duration = Duration::from_secs(10);
 
-/// raftq looks for its keys again when no late write is expected any more, but not before this time.
+/// raftq looks for its keys again when no late write is expected, but not before this time.
 /// It does that at most so often.
 const LATE_WRITES: Duration = Duration::from_secs(1);
 const LATE_ROUNDS_MAX: usize = 5;
