@@ -117,7 +117,7 @@ mod tests {
     use std::os::unix::net::UnixDatagram;
 
     /// A queue of datagrams, one packet each, with their first byte as id.
-    struct Datagrams(UnixDatagram, Vec<u8>);
+    struct Datagrams(Arc<UnixDatagram>, Vec<u8>);
 
     impl PacketQueue for Datagrams {
         fn fd(&self) -> BorrowedFd<'_> {
@@ -163,12 +163,14 @@ mod tests {
     fn pair() -> (UnixDatagram, Datagrams) {
         let (ours, other) = UnixDatagram::pair().expect("a pair");
         other.set_nonblocking(true).expect("it can");
-        (ours, Datagrams(other, Vec::new()))
+        (ours, Datagrams(Arc::new(other), Vec::new()))
     }
 
     #[test]
     fn a_queue_replaces_another_and_its_waiters_continue() {
         let (first, queue) = pair();
+        // A send would not show that it is closed: the child of another test may have a copy.
+        let former = Arc::downgrade(&queue.0);
         let (mut queue, place) = Movable::new(queue).expect("a place");
         let mut poller = Poller::new().expect("polling works");
         let index = poller.add(queue.fd()).expect("polling works");
@@ -191,7 +193,7 @@ mod tests {
         assert_eq!(wait_and_read(), [0; 0]);
         second.send(&[2]).expect("sent");
         assert_eq!(wait_and_read(), [2]);
-        assert!(first.send(&[3]).is_err(), "the former one is gone");
+        assert!(former.upgrade().is_none(), "the former one is gone");
         second.send(&[4]).expect("sent");
         assert_eq!(wait_and_read(), [4]);
         assert_eq!((queue.faults().refused, queue.faults().garbled), (1, 2));
