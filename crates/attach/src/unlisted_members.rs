@@ -56,31 +56,23 @@ impl UnlistedMembers {
                 let owner = owners.as_mut().map(|it| it.known_node(local, remote)).transpose()?;
                 match owner {
                     Some(None) => {}
-                    _ if ports.contains(&local.port) => accepted.extend([remote.port]),
-                    _ => opened.push((local.port, remote)),
+                    _ if ports.contains(&local.port) => accepted.extend([remote]),
+                    _ => opened.push((local, remote)),
                 }
             }
         }
-        self.add(&opened, accepted);
-        Ok(())
-    }
-
-    /// Takes the source ports and destinations of the connections that nodes have opened, and the
-    /// source ports of those that they have accepted.
-    fn add(&mut self, opened: &[(u16, Endpoint)], mut accepted: BTreeSet<u16>) {
-        // A translation keeps the source port. But a connection to a known node may have the same.
+        // A translation keeps the source. But a connection to a known node may have the same.
         for (source, _) in opened.iter().filter(|it| self.of_nodes.contains(&it.1)) {
             accepted.remove(source);
         }
-        // So may one of an unlisted member, by chance. So most connections have to arrive.
-        let mut surplus = BTreeMap::<Endpoint, i32>::new();
         for (source, remote) in opened {
-            *surplus.entry(*remote).or_default() += if accepted.contains(source) { 1 } else { -1 };
-        }
-        for (remote, surplus) in surplus {
-            let all = if surplus > 0 { &mut self.of_nodes } else { &mut self.dialled };
+            // So may one that an unlisted member on the same host has opened.
+            let is_on_host = source.addr == remote.addr || remote.socket_addr().ip().is_loopback();
+            let is_translated = accepted.contains(&source) && !is_on_host;
+            let all = if is_translated { &mut self.of_nodes } else { &mut self.dialled };
             all.insert(remote);
         }
+        Ok(())
     }
 
     /// A gap for each one that was found in so many seconds.
@@ -95,22 +87,5 @@ impl UnlistedMembers {
             Gap::new(Missing::Node, cause, (0.0, seconds))
         };
         self.dialled.difference(&self.of_nodes).take(REPORTED_MAX).map(gap).collect()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn one_equal_source_port_does_not_make_a_member_a_translated_address() {
-        let member = Endpoint::new("10.0.0.3:2380".parse().expect("an address"));
-        let gaps = |accepted: &[u16]| {
-            let (mut found, opened) =
-                (UnlistedMembers::default(), [1, 2, 3].map(|it| (it, member)));
-            found.add(&opened, accepted.iter().copied().collect());
-            found.gaps(1.0).len()
-        };
-        assert_eq!([gaps(&[7, 8]), gaps(&[1, 8]), gaps(&[1, 2]), gaps(&[1, 2, 3])], [1, 1, 0, 0]);
     }
 }

@@ -94,6 +94,28 @@ fn acknowledgements_on_a_closed_connection_do_not_show_its_node() {
 }
 
 #[test]
+fn an_unlisted_member_is_found_although_its_source_port_is_that_of_a_node() {
+    let net = Net::new(Shape::Namespaces, 3);
+    let (peer, one_port) =
+        (|i| net.peer(i, Family::V4), "net.ipv4.ip_local_port_range=40000 40000");
+    let listeners = [0, 1, 2].map(|i| {
+        net.node(i).run("sysctl", &["-qw", one_port]).expect("sysctl runs");
+        net.node(i).inside(|| TcpListener::bind(peer(i))).expect("inside").expect("a port")
+    });
+    let _open = [(0, 2), (2, 1)].map(|(from, to)| {
+        let client = net.node(from).inside(|| TcpStream::connect(peer(to))).expect("inside");
+        (client.expect("a connection"), listeners[to].accept().expect("a connection"))
+    });
+    let [n1, n2] =
+        [0, 1].map(|i| format!("{{ at: '{}', netns: {} }}", peer(i), net.node(i).name()));
+    let cluster = format!("cluster: {{ nodes: {{ n1: {n1}, n2: {n2} }} }}");
+    let mut raftq = Raftq::start_with(&cluster, Vec::new(), None, NOTHING, &[]);
+    raftq.await_line("attached to ");
+    let ending = raftq.interrupt();
+    assert!(ending.stderr.contains(&format!("{}, which looks like a member", peer(2))), "{ending}");
+}
+
+#[test]
 fn responses_from_a_translated_address_are_missed() {
     for args in [&[][..], &["--inline"]] {
         let net = Net::new(Shape::Namespaces, 2);
