@@ -45,7 +45,8 @@ class RaftqDisk:
         """Fails each `write` or `sync` of the files that match the pattern, or of all for None."""
         self.heal()
         fault = {"of": [what.capitalize()], "files": files, "effect": {"Error": ALWAYS}}
-        self._inject("error", {"Disk": {"Io": fault}}, 0)
+        # A sequence need not have an operation that the fault meets.
+        self._inject("error", {"Disk": {"Io": fault}}, 0, optional=True)
 
     def heal(self):
         self._request({"End": "error"})
@@ -58,8 +59,9 @@ class RaftqDisk:
     def has_aborted(self):
         return False
 
-    def _inject(self, rule, fault, seed):
-        self._request({"Inject": {"rule": rule, "fault": fault, "seed": seed, "optional": False}})
+    def _inject(self, rule, fault, seed, optional=False):
+        request = {"rule": rule, "fault": fault, "seed": seed, "optional": optional}
+        self._request({"Inject": request})
 
     def _request(self, request):
         print(json.dumps(request), file=self.helper.stdin, flush=True)
