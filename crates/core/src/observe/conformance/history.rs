@@ -31,6 +31,9 @@ pub(super) struct Step {
     pub(super) index: u64,
     /// The members that it adds, and that no message had named before.
     newcomers: Members,
+    /// The removed members that it or an earlier one adds again, until the leader sends to them.
+    /// etcd commits such an entry, and then rejects it.
+    returning: Members,
     /// The highest index that the leader may have committed with it, once it uses a later one.
     used_until: Option<u64>,
 }
@@ -128,8 +131,11 @@ impl History {
         let new_voters = newcomers & !self.last().configuration.after(change, roster)?.non_voters();
         self.steps.iter_mut().for_each(|step| step.configuration.exclude(new_voters));
         let configuration = self.last().configuration.after(change, roster)?;
+        let returning = self.last().returning | (added & roster.removed);
+        let removed = change.members().filter(|it| it.1 == Suffrage::Removed);
+        roster.removed |= removed.fold(0, |all, (tag, _)| all | roster.only(tag));
         self.steps.drain(..(self.steps.len() + 1).saturating_sub(KEPT_MAX));
-        self.steps.push(Step { configuration, index, newcomers, used_until: None });
+        self.steps.push(Step { configuration, index, newcomers, returning, used_until: None });
         self.short_since = None;
         Some(())
     }
@@ -137,6 +143,7 @@ impl History {
     /// Notes an append to a member. A leader sends to a new member only after it has applied the
     /// change, so later commits need the new configuration. `end` is the highest index it has sent.
     pub(super) fn reach(&mut self, member: Members, commit: u64, end: u64) {
+        self.steps.iter_mut().for_each(|step| step.returning &= !member);
         if let [.., old, new] = &mut self.steps[..]
             && new.newcomers & member != 0
             && new.index <= commit
@@ -165,6 +172,6 @@ impl History {
             self.steps.iter().take(if is_kept { end } else { 0 }).skip(end.saturating_sub(2));
         steps
             .filter(move |it| it.used_until.is_none_or(|until| index <= until))
-            .map(|it| it.configuration)
+            .map(|it| it.configuration.doubting(it.returning))
     }
 }

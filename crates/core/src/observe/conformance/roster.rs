@@ -17,6 +17,8 @@ pub(super) type Members = NodeBits;
 pub(super) struct Roster {
     /// Each member, and the nodes at which it has sent or received messages.
     members: Vec<(Tag, Nodes)>,
+    /// The members that any entry has removed.
+    pub(super) removed: Members,
     /// Whether a member had no room.
     is_full: bool,
 }

@@ -59,6 +59,18 @@ fn a_new_voter_counts_once_the_leader_has_applied_it() {
 }
 
 #[test]
+fn a_removed_member_that_is_added_again_counts_only_once_the_leader_sends_to_it() {
+    let with = |last| {
+        let removal =
+            [("single +n4", &[2][..]), ("", &[2, 4]), ("single -n4", &[2, 4]), ("", &[2])];
+        let again = [("single ?n4", &[2][..]), ("single +n4", &[2]), ("single +n4", &[2])];
+        alarms(Applied, &script(&[&removal[..], &again, &[("", last), ("", &[2])]].concat()))
+    };
+    assert_eq!(with(&[2]), NONE);
+    assert_eq!(with(&[2, 4]), ["n1, n2, but needed a majority of the voters n1, n2, n3, n4"]);
+}
+
+#[test]
 fn a_majority_that_needs_members_that_were_never_seen_is_undecided() {
     let rounds =
         [("whole +n1 +n2 +n3 +n4", &[2][..]), ("whole +n1 +n2 +n3 +n4 +n5", &[]), ("", &[])];
