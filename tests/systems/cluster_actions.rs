@@ -148,3 +148,17 @@ fn the_shipped_scenario_of_members_holds() {
     assert_eq!(events.matches("added back\"").count(), 2, "{events}");
     assert_eq!(events.matches("transfer done").count(), 2, "{events}");
 }
+
+/// etcd derives the id of a member from the second in which it is added, and refuses a removed id.
+#[test]
+fn a_member_of_etcd_is_replaced_again_at_once() {
+    let text = "cluster: { adapter: 'etcd:quick', nodes: 4 }
+load: { workload: set, clients: 2, rate: 20 }
+warm_up: 200ms
+settle: 200ms
+rounds: 6
+steps: [{ node: n4, do: replace }, { until: done }]
+";
+    let ran = run_text(text, &[]);
+    assert_eq!(ran.code, Some(0), "{}", ran.said());
+}
