@@ -4,6 +4,7 @@
 
 use super::counts::Tally;
 use super::plan::{Shared, Sticky, nanos};
+use super::threads::is_stopping;
 use crate::clock::now;
 use crate::history::{Event, Kind};
 use crate::number::to_u32;
@@ -109,7 +110,7 @@ impl<'s> Client<'s> {
     /// the client: a thousand clients that check periodically would slow down other threads.
     fn wait_until(&mut self, due: Duration) -> bool {
         loop {
-            if self.shared.stop.load(Ordering::Relaxed) {
+            if is_stopping() {
                 return false;
             }
             let left = due.saturating_sub(now());
