@@ -9,7 +9,7 @@ use super::fault::{self, Fault};
 use super::finds::Known;
 use super::jobs::Jobs;
 use super::plan::Plan;
-use super::planner::{MoveSelection, Planner};
+use super::planner::{MoveSelection, Planner, take_waiting};
 use super::runs::{Ended, Runs};
 use super::space::Space;
 use super::state::{State, whole_line};
@@ -41,7 +41,7 @@ use std::time::Duration;
 
 /// How often a node is probed during an election, and the longest time between two probes. More
 /// would take the CPU time of further clusters.
-const POLLS: u64 = 10;
+const POLLS: u64 = 5;
 const POLLS_OF_PAIRS: u64 = 3;
 const POLL_MAX_MS: u64 = 250;
 
@@ -273,11 +273,11 @@ impl Hunt {
             }
             let is_open = !left.is_zero() && suspicions.waiting.is_empty();
             while is_open && has_room(&runs, &jobs) {
-                let plan = match waiting.pop_front() {
+                let plan = match take_waiting(&mut waiting, &mut state.efforts) {
                     None => self.plan(space, &mut state, left, &mut rng)?,
                     resumed => resumed,
                 };
-                let Some(plan) = plan else { break };
+                let Some(plan) = plan.or_else(|| waiting.pop_front()) else { break };
                 self.start(&mut runs, &plan, (space, &state), left)?;
                 jobs.note_start(now());
             }

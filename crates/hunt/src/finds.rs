@@ -147,7 +147,7 @@ impl ViolatingRun {
             moves,
             episodes: blamed
                 .map_or(0..0, |first| first..shown.begun.partition_point(|at| *at <= end)),
-            settings: super::settings::labels(&plan.scenario),
+            settings: super::settings::all_drawn(&plan.scenario),
             files: last_file_operations(facts.into_iter()),
             cause: alarm.map_or_default(|alarm| alarm.invariant.word().to_owned()),
             anomaly: evidence.map_or_default(|it| it.anomaly.clone()),

@@ -4,6 +4,7 @@
 
 use super::fault::Fault;
 use super::script::ClusterProfile;
+use super::settings::label;
 use super::yaml::millis;
 use fastrand::Rng;
 use raftq_experiment::loads::missing;
@@ -11,6 +12,7 @@ use raftq_harness::adapter::Adapter;
 use raftq_harness::history::Function;
 use raftq_harness::workloads::register::Register;
 use raftq_harness::workloads::set::Set;
+use raftq_harness::workloads::watch::WATCH_PAUSE;
 use raftq_harness::workloads::{self, Workload};
 use serde_json::{Value, json};
 
@@ -34,6 +36,9 @@ const VALUE_SIZES: [Option<&str>; 5] = [None, None, Some("1KiB"), None, Some("16
 /// The most clients of a drawn load, and by how much they raise its rate.
 const CLIENTS_MAX: u64 = 64;
 const SPEEDUP_MAX: u64 = 3;
+
+/// For how long a slow watcher does not read.
+const SLOW_WATCH_PAUSE: &str = "5s";
 
 /// A patient client waits for so many elections.
 const PATIENCE: u64 = 6;
@@ -143,9 +148,8 @@ impl Loads {
             if load["workload"] == Register.description().name && load["keys"] == 1 {
                 (load["clients"], load["sticky"]) = ((2 * profile.nodes).into(), true.into());
                 load["mix"] = json!({ "read": 2, "write": 1 });
-            } else {
-                load["rate"] = load["rate"].as_u64().map(|rate| (rate / 2).max(4)).into();
             }
+            load["rate"] = load["rate"].as_u64().map(|rate| (rate / 2).max(4)).into();
             load
         };
         usual.map(adjusted).chain(patient).collect()
@@ -225,11 +229,19 @@ pub(super) fn draw_clients(loads: &mut Value, rng: &mut Rng) {
     }
 }
 
+/// What the results call the runs of [`slow_down_watchers`].
+pub(super) fn slow_watchers_label() -> String {
+    label(WATCH_PAUSE.key, &SLOW_WATCH_PAUSE.into())
+}
+
 /// Lets half of the watchers stop reading. Their node notices that only when the socket is full, so
 /// it gets 8 MB of events meanwhile, twice the largest send buffer of Linux.
-pub(super) fn slow_down_watchers(loads: &mut Value) {
-    for load in loads.as_array_mut().into_iter().flatten().filter(|it| it["workload"] == "watch") {
-        load["watch_pause"] = "5s".into();
+pub(super) fn slow_down_watchers(scenario: &mut Value) {
+    // However short the episodes are, the first slow watch is completed.
+    scenario["settle"] = SLOW_WATCH_PAUSE.into();
+    let loads = scenario["load"].as_array_mut().into_iter().flatten();
+    for load in loads.filter(|it| it["workload"] == "watch") {
+        load[WATCH_PAUSE.key] = SLOW_WATCH_PAUSE.into();
         (load["value_size"], load["rate"]) = ("16KiB".into(), 100.into());
     }
 }

@@ -7,6 +7,9 @@ use std::collections::BTreeMap;
 /// The most by which cost changes a share. Bugs do not prefer cheap goals.
 const COST_FACTOR_MAX: f64 = 2.0;
 
+/// Until it is measured, an episode counts as at most so many usual ones.
+const LENGTH_MAX: usize = 5;
+
 /// A goal that is possible now.
 pub(crate) struct Candidate<Goal> {
     pub(crate) goal: Goal,
@@ -24,7 +27,7 @@ pub(crate) struct Efforts(BTreeMap<String, Effort>);
 #[serde(default)]
 pub(crate) struct Effort {
     /// How much was planned for it.
-    turns: f64,
+    pub(crate) turns: f64,
     /// The episodes that have ended, the moves or pairs in them, and their time.
     episodes: u32,
     attempts: u32,
@@ -99,12 +102,13 @@ impl Efforts {
         effort.seconds += seconds;
     }
 
-    /// How long an episode for this goal will take, in seconds.
-    pub(crate) fn expected(&self, key: &str) -> f64 {
+    /// How long an episode with these goals and so many moves or pairs will take, in seconds.
+    pub(crate) fn expected(&self, goals: &[String], attempts: usize) -> f64 {
         let mean = |(seconds, count): (f64, f64)| (count > 0.0).then(|| seconds / count);
         let parts = |effort: &Effort| (effort.seconds, f64::from(effort.episodes));
         let all = self.0.values().map(parts).fold((0.0, 0.0), |a, b| (a.0 + b.0, a.1 + b.1));
-        mean(parts(&self.of(key))).or(mean(all)).unwrap_or(1.0)
+        let own = goals.first().and_then(|key| mean(parts(&self.of(key))));
+        own.unwrap_or_else(|| mean(all).unwrap_or(1.0) * attempts.clamp(1, LENGTH_MAX) as f64)
     }
 }
 

@@ -6,6 +6,7 @@
 use crate::picker::{Candidate, Efforts};
 use fastrand::Rng;
 use raftq_harness::adapter::{Adapter, ChosenSettings};
+use raftq_harness::workloads::watch::WATCH_PAUSE;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,6 +31,13 @@ pub(crate) fn labels(scenario: &Value) -> BTreeSet<String> {
     let all = ["settings", "members"].map(|key| scenario["cluster"][key].as_object());
     let all = all.into_iter().flatten().flatten();
     all.map(|(name, value)| label(name, value)).collect()
+}
+
+/// The same, with its slow watchers. Those cannot keep a cluster from starting.
+pub(crate) fn all_drawn(scenario: &Value) -> BTreeSet<String> {
+    let loads = scenario["load"].as_array().into_iter().flatten();
+    let pauses = loads.filter_map(|load| load.get(WATCH_PAUSE.key));
+    labels(scenario).into_iter().chain(pauses.map(|it| label(WATCH_PAUSE.key, it))).collect()
 }
 
 /// The values that an adapter lists.
@@ -83,7 +91,7 @@ impl SettingValues {
         for suspect in &suspects {
             let count = self.failed_starts.entry(suspect.clone()).or_default();
             *count = count.saturating_add(1);
-            if *count >= FAILED_STARTS_MAX || suspects.len() == 1 {
+            if *count >= FAILED_STARTS_MAX {
                 self.left_out.insert(suspect.clone());
             }
         }
@@ -123,16 +131,16 @@ mod tests {
     }
 
     #[test]
-    fn only_a_value_that_has_never_started_is_blamed_for_a_start() {
+    fn only_a_value_that_has_never_started_is_left_out_and_only_at_its_second_failure() {
         let with = |settings: Value| json!({ "cluster": { "settings": settings } });
         let mut values = SettingValues::default();
         values.has_started(&with(json!({ "pre-vote": true })));
-        assert_eq!(
-            values.has_failed(&with(json!({ "pre-vote": true }))),
-            [] as [std::string::String; 0]
-        );
+        assert_eq!(values.has_failed(&with(json!({ "pre-vote": true }))), [""; 0]);
         let both = with(json!({ "pre-vote": true, "snapshot-count": 10 }));
-        assert_eq!(values.has_failed(&both), ["snapshot-count: 10"]);
+        for is_left_out in [false, true] {
+            assert_eq!(values.has_failed(&both), ["snapshot-count: 10"]);
+            assert_eq!(values.is_left_out("snapshot-count: 10"), is_left_out);
+        }
         let drawn: BTreeSet<_> = draws(&values, 20).iter().flat_map(labels).collect();
         assert!(drawn.contains("pre-vote: true") && !drawn.contains("snapshot-count: 10"));
     }

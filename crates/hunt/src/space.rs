@@ -2,7 +2,7 @@
 
 use super::calls::{self, Calls};
 use super::fault::{self, Fault, Needs};
-use super::loads::{Loads, Place};
+use super::loads::{self, Loads, Place};
 use super::moves::REMOVE_RUNNING;
 use super::plan::Plan;
 use super::settings::{self, SettingValues, label};
@@ -309,7 +309,15 @@ impl Space {
         let variants: BTreeSet<_> = drawing.map(|setup| self.variant_of(setup)).collect();
         let adapters = variants.iter().flat_map(|variant| load(variant));
         let states = self.open_states().map(|state| label(OTHER, &state.word().into()));
-        adapters.flat_map(|adapter| settings::listed(&adapter)).chain(states).collect()
+        let has_slow_watchers = variants.iter().any(|variant| self.allows_slow_watchers(variant));
+        let others = states.chain(has_slow_watchers.then(loads::slow_watchers_label));
+        adapters.flat_map(|adapter| settings::listed(&adapter)).chain(others).collect()
+    }
+
+    pub(super) fn allows_slow_watchers(&self, variant: &str) -> bool {
+        self.settings.as_ref().is_some_and(|it| !it.is_left_out(&loads::slow_watchers_label()))
+            && self.faults.contains(&Fault::LargeValues)
+            && load(variant).is_ok_and(|adapter| adapter.streams_watches())
     }
 
     /// The states that runs may draw for their last node.

@@ -135,7 +135,7 @@ impl Coverage {
         shown: &Observations,
         blamed: &[String],
     ) -> Reached {
-        let drawn = settings::labels(&plan.scenario);
+        let drawn = settings::all_drawn(&plan.scenario);
         for (_, runs) in self.settings.iter_mut().filter(|(label, _)| drawn.contains(*label)) {
             *runs = runs.saturating_add(1);
         }

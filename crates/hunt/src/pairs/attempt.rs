@@ -37,8 +37,9 @@ impl Attempt {
             .collect()
     }
 
+    /// A fault at a leader is also one at the leases that it keeps.
     pub(crate) fn needs_locks(&self) -> bool {
-        self.situation == Situation::Lease.name()
+        [Situation::Lease, Situation::Leader].iter().any(|it| self.row() == it.name())
     }
 
     /// Its row in the coverage.

@@ -41,7 +41,7 @@ impl Aim {
 
     /// Whether the node may lose its term or its vote. A leader would hide that loss.
     pub(super) fn endangers_vote(&self, situation: Situation) -> bool {
-        situation == Situation::Election && matches!(self, Self::AtPoint(it, _) if it.is_crash())
+        situation.stores_vote() && matches!(self, Self::AtPoint(it, _) if it.is_crash())
     }
 
     /// Whether two procedures work on the files of the node. Only a start reads the result.

@@ -72,8 +72,7 @@ impl FilePoints {
     /// The situations in which an operation gets any fault.
     ///
     /// What a follower does anyway is a single point. Any other rename is one in each procedure
-    /// that has it: a recovery and a compaction may replace the same file. An election
-    /// has its own points, since it stores a term and a vote, often in the file of the entries.
+    /// that has it: a recovery and a compaction may replace the same file.
     fn ways_to(&self, file: &FileOperation) -> Vec<Situation> {
         let Some((_, seen)) = self.0.iter().find(|it| it.0 == *file) else { return Vec::new() };
         let mut ways: Vec<_> = self
@@ -90,7 +89,7 @@ impl FilePoints {
         });
         let count = procedures.count().max(1);
         let ways = ways.into_iter().enumerate().filter(|(place, (it, own))| {
-            *place < count || (*it == Situation::Election && own.missed < MISSES_MAX)
+            *place < count || (it.stores_vote() && own.missed < MISSES_MAX)
         });
         ways.map(|(_, (it, _))| it).collect()
     }

@@ -130,8 +130,10 @@ impl Situation {
             Self::Message(_) | Self::Watch | Self::Lease => 0.15,
             Self::Learner | Self::MemberChange if nodes < 4 => 0.01,
             Self::Call(_) => 0.5,
-            // Their pairs are the quickest, since one episode has several.
-            Self::Follower | Self::Leader => 3.0,
+            // Their pairs are the quickest, since one episode has several. Most faults in
+            // production meet one of them, too.
+            Self::Follower | Self::Leader => 5.0,
+            Self::Learner => 2.0,
             _ => 1.0,
         }
     }
@@ -156,7 +158,13 @@ impl Situation {
 
     /// Whether its file operations are traced before any other pair.
     pub(crate) const fn is_traced_first(self) -> bool {
-        self.resumes() || matches!(self, Self::Election)
+        self.resumes() || self.stores_vote()
+    }
+
+    /// Whether its node stores a term and a vote. Its file points are then its own, even in a file
+    /// that followers write, and a crash at one of them calls for an audit.
+    pub(crate) const fn stores_vote(self) -> bool {
+        matches!(self, Self::Election)
     }
 
     /// Whether a node can be brought into it whatever its role is.

@@ -5,6 +5,7 @@
 //!
 //! ```text
 //! move_goals.rs  the moves that a cluster allows;  pair_goals.rs  its pairs
+//! run_kinds.rs   how they share the time with repetitions
 //! members.rs     who votes in a run
 //! variations.rs  its settings, clients and watchers
 //! selection.rs   those that the user has asked for
@@ -16,12 +17,14 @@ mod episode;
 pub(crate) mod members;
 pub(crate) mod move_goals;
 mod pair_goals;
+mod run_kinds;
 mod scenario;
 mod selection;
 #[cfg(test)]
 mod tests;
 mod variations;
 
+pub(crate) use run_kinds::take_waiting;
 pub(crate) use scenario::snapshot_run;
 pub use selection::MoveSelection;
 pub(crate) use selection::is_named;
@@ -44,11 +47,15 @@ use pair_goals::PairGoals;
 use raftq_common::Error;
 use raftq_core::rules::table::steps::STEPS_MAX;
 use raftq_core::wire::Kind;
+use run_kinds::RunKind;
 use std::collections::BTreeSet;
 
 /// The openings are the quickest way to a first find, so no pair is made before them. With a slow
 /// system, they share the time after so many seconds.
 const OPENINGS_ALONE: f64 = 90.0;
+
+/// The most episodes of an opening whose moves are drawn.
+const DRAWN_OPENING_EPISODES: usize = 6;
 
 /// One run with moves in so many begins with a power failure, and has not synced its first start.
 const FIRST_START_EVERY: usize = 50;
@@ -57,8 +64,9 @@ const FIRST_START_EVERY: usize = 50;
 const MEASURING: &str = "measure an election";
 const MEASURED_WITHIN: f64 = 5.0;
 
-/// Slow watchers need episodes that last for so many seconds.
-const SLOW_WATCHERS_SECONDS: f64 = 10.0;
+/// For how many seconds a run with slow watchers begins episodes. Their data takes the CPU time of
+/// several clusters.
+const SLOW_WATCHERS_SECONDS: f64 = 5.0;
 
 /// The most steps of a run. Each of them puts a table with the rules of all in force.
 const STEPS: usize = STEPS_MAX / 4;
@@ -131,24 +139,6 @@ impl Place<'_> {
     }
 }
 
-/// Moves and pairs need different clients, so a run has only one of the two.
-#[derive(Clone, Copy)]
-enum RunKind {
-    Moves,
-    Pairs,
-}
-
-impl RunKind {
-    /// Its turns are seconds.
-    fn candidate(self) -> Candidate<Self> {
-        let (key, weight) = match self {
-            Self::Moves => ("runs with moves", 1.0),
-            Self::Pairs => ("runs with pairs", 5.0),
-        };
-        Candidate { goal: self, key: key.into(), weight }
-    }
-}
-
 impl Planner<'_> {
     /// `None` if no move and no pair is possible.
     pub(crate) fn next_run(&mut self, rng: &mut Rng) -> Result<Option<Plan>, Error> {
@@ -183,18 +173,11 @@ impl Planner<'_> {
             }
             yaml::load(&plan.scenario)?;
             if !is_opening {
-                let seconds = self.expected_seconds(&plan);
-                self.history.efforts.charge(&kind.candidate().key, seconds);
+                kind.charge(&plan, self.history.efforts);
             }
             return Ok(Some(plan));
         }
         Ok(None)
-    }
-
-    /// How long the episodes of a run will take.
-    fn expected_seconds(&self, plan: &Plan) -> f64 {
-        let keys = plan.goals.iter().map(|goals| goals.first().map_or("", String::as_str));
-        keys.map(|key| self.history.efforts.expected(key)).sum()
     }
 
     /// All times and rates follow the time of an election. If the first runs have not measured
@@ -238,7 +221,8 @@ impl Planner<'_> {
                 first.insert(0, at_start);
             }
             // A run with openings has nothing else, so that the openings of later runs begin soon.
-            let count = if first.is_empty() { self.measured.episodes } else { 1 };
+            let most = if opening().is_some() { DRAWN_OPENING_EPISODES } else { usize::MAX };
+            let count = if first.is_empty() { self.measured.episodes.min(most) } else { 1 };
             if first.is_empty() && self.selection.has_openings() {
                 let is_open =
                     |one: &Move| self.history.reach.is_open(draft.variant(), one.situation());
@@ -279,12 +263,14 @@ impl Planner<'_> {
             PairGoals::new(&draft.profile, self.selection, spent, noted, pending.clone());
         goals.has_chains = self.selection.only.is_empty() && self.space.place == loads::Place::Own;
         let most = if goals.needs_trace() { TRACE_EPISODES_MAX } else { usize::MAX };
-        let size = (self.measured.episodes.min(most), self.measured.run_seconds);
+        let longest = if has_slow_watchers { SLOW_WATCHERS_SECONDS } else { f64::INFINITY };
+        let seconds = self.measured.run_seconds.map(|seconds| seconds.min(longest));
+        let size = (self.measured.episodes.min(most), seconds);
         let episodes = fill(&mut goals, efforts, size, self.selection, rng);
         coverage.runs += u64::from(!episodes.is_empty());
         let mut plan = (!episodes.is_empty()).then(|| self.finish(draft, episodes, rng))?;
-        if has_slow_watchers && self.expected_seconds(&plan) >= SLOW_WATCHERS_SECONDS {
-            loads::slow_down_watchers(&mut plan.scenario["load"]);
+        if has_slow_watchers {
+            loads::slow_down_watchers(&mut plan.scenario);
         }
         Some(plan)
     }
@@ -312,7 +298,7 @@ fn fill(
         });
         let Some(episode) = next else { return episodes };
         episode.goals.iter().for_each(|key| efforts.charge(key, 1.0));
-        left -= efforts.expected(episode.goals.first().map_or("", String::as_str));
+        left -= efforts.expected(&episode.goals, episode.names.len());
         episodes.push(episode);
     }
 }

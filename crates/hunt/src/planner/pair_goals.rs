@@ -32,7 +32,7 @@ const TRACE_MISSES: u32 = 2;
 const ERRORS_MAX: usize = 6;
 
 /// The weight of crashes at file points: while some had no kill, while some had no other crash, and
-/// after that. All situations together have about 15, or 20 at first.
+/// after that. All situations together have about 15, or 25 at first.
 const CRASH_WEIGHTS: [f64; 3] = [16.0, 3.0, 0.7];
 
 /// The weight of the other faults at file points.
@@ -278,7 +278,7 @@ impl<'s> PairGoals<'s> {
         let first = *all.first()?;
         let (situation, fault) = (first.situation, first.fault);
         // A node that starts again has left its election.
-        if situation == Situation::Election || self.coverage.cell(&first.row, fault).reached > 0 {
+        if situation.stores_vote() || self.coverage.cell(&first.row, fault).reached > 0 {
             return Some((situation, Aim::AtPoint(fault, first.point.clone())));
         }
         all.retain(|it| it.fault == fault);

@@ -1,7 +1,6 @@
 //! Draws how a run differs from the usual one: its settings, its clients and its watchers.
 
 use super::Planner;
-use crate::fault::Fault;
 use crate::loads;
 use crate::picker::Candidate;
 use crate::plan::Plan;
@@ -41,10 +40,8 @@ impl Planner<'_> {
 
     /// Not with `--moves`, which may select nothing but calls.
     pub(super) fn draw_slow_watchers(&mut self, variant: &str, rng: &mut Rng) -> bool {
-        let is_possible = self.space.settings.is_some()
-            && self.selection.only.is_empty()
-            && self.space.faults.contains(&Fault::LargeValues)
-            && Adapter::load(variant).is_ok_and(|adapter| adapter.streams_watches());
+        let is_possible =
+            self.selection.only.is_empty() && self.space.allows_slow_watchers(variant);
         is_possible && self.is_due("watchers", USUAL_WATCHERS_WEIGHT, rng)
     }
 

@@ -231,10 +231,10 @@ fn pairs_get_five_sixths_of_the_time() {
     let mut hunt = Hunt { has_find: true, ..Hunt::embedded(&[]) };
     let plans = hunt.runs(40);
     let of_pairs = plans.iter().filter(|plan| !plan.pairs.is_empty());
-    let episodes = |plan: &Plan| plan.moves.len();
-    let (of_pairs, all): (usize, usize) =
-        (of_pairs.map(episodes).sum(), plans.iter().map(episodes).sum());
-    assert!((78..88).contains(&(100 * of_pairs / all)), "{of_pairs} of {all}");
+    let seconds = |plan: &Plan| run_kinds::expected_seconds(plan, &hunt.efforts);
+    let (of_pairs, all): (f64, f64) =
+        (of_pairs.map(seconds).sum(), plans.iter().map(seconds).sum());
+    assert!((0.78..0.88).contains(&(of_pairs / all)), "{of_pairs} of {all}");
 }
 
 #[test]
@@ -312,4 +312,18 @@ fn an_election_that_the_first_runs_have_missed_is_measured_once_and_costs_no_ope
     assert_eq!(later[1].moves[0], [openings::all()[3].moves[0].name.clone()]);
     assert_eq!(later[0].moves, [[MEASURING]]);
     assert!(later[1..].iter().all(|plan| plan.moves != later[0].moves));
+}
+
+#[test]
+fn slow_watchers_are_listed_as_a_value_and_their_run_outlasts_their_pause() {
+    let mut space = Space::of_adapter("etcd", &[]).expect("a space");
+    let label = loads::slow_watchers_label();
+    assert!(space.setting_labels().contains(&label));
+    space.faults.retain(|fault| fault.needs() != crate::fault::Needs::Root);
+    let mut hunt = Hunt { has_find: true, ..Hunt::new(space, &[]) };
+    let is_slow = |plan: &Plan| crate::settings::all_drawn(&plan.scenario).contains(&label);
+    let slow = hunt.by_ref().take(40).find(is_slow).expect("a run with slow watchers");
+    assert_eq!(slow.scenario["settle"], "5s");
+    hunt.space.settings.as_mut().expect("they are drawn").leave_out(&label);
+    assert!(!hunt.take(20).any(|plan| is_slow(&plan)));
 }
