@@ -156,7 +156,12 @@ impl Case {
                 }
                 // Its load is random, and may reach the limit.
                 (_, "hun") if self.is_nearly_full() => said.contains("writing at most 0."),
-                (_, "hun") => code == Some(0) && said.contains("`clock` needs --disposable"),
+                (_, "hun") => {
+                    let mut left_out = said.lines().filter(|line| line.contains("as impossible"));
+                    code == Some(0)
+                        && said.contains("`clock` needs --disposable")
+                        && left_out.any(|line| line.contains("file_point"))
+                }
                 _ => code == Some(0),
             };
             assert!(is_right && !said.contains("raftq cannot read"), "{said}");
