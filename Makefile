@@ -26,7 +26,7 @@ need.etcd := demo-etcd
 need.test := setup-test test test-quick tests-built
 need.user := setup finds finds-newest $(FINDS:%=find-%) $(SCENARIOS:%=test-%) test-upgrade test-bugs test-bugs-wire \
 	test-healthy test-busy test-all bench bench-clients bench-fleet bench-disk bench-hunt bench-bugs \
-	bench-mutants bench-etcd-mutants bench-real bench-systems bench-pairs bench-shrink bench-fixes \
+	bench-mutants bench-etcd-mutants bench-real bench-systems bench-pairs bench-drawn bench-shrink bench-fixes \
 	bench-several bench-busy
 need.long := test-disks test-timing test-mistakes test-endings test-deaths test-steady test-evidence
 need.dev := setup-dev check lint lint-scripts lint-web test-fleet page pictures
@@ -35,8 +35,8 @@ need.bare := test-bare
 need.bench := setup bench
 need.dist := setup-dist dist $(if $(RAFTQ),,test-stock)
 need.fuzz := fuzz
-need.mutants := bench-mutants
-need.etcd-mutants := bench-etcd-mutants
+need.mutants := bench-mutants bench-drawn
+need.etcd-mutants := bench-etcd-mutants bench-drawn
 need.stock := test-stock
 need.stores := test-stores
 ALL_FINDS := finds test-busy bench-hunt bench-real
@@ -129,6 +129,7 @@ help-all: help
 	@echo 'make bench-etcd-mutants  the same for mutants of etcd'
 	@echo 'make bench-real       hunts for ten bugs of unmodified releases (LIMIT=seconds BUGS=names)'
 	@echo 'make bench-systems    ten minutes in each shipped system: file points, finds (LIMIT=seconds ADAPTERS=names)'
+	@echo 'make bench-drawn      a mutant for each thing that a run draws, against an earlier binary (BASELINE=path, LIMIT)'
 	@echo 'make bench-pairs      the pairs that hunts reach, against an earlier binary (BASELINE=path, and the same)'
 	@echo 'make bench-shrink     how well raftq shrink reduces five of them (BUGS=names)'
 	@echo 'make bench-fixes      ten of them from the hunt to the proof of their fix (SEED=n BUGS=names)'
@@ -357,6 +358,11 @@ bench-pairs: build
 	@tools/run.sh user $(TARGET)/release/raftq get $(or $(ADAPTERS),etcd nats sofajraft)
 	@tools/run.sh root bench/hunt_pairs.py --raftq $(TARGET)/release/raftq --baseline '$(BASELINE)' \
 		--out $(TARGET)/hunt-pairs/$$(date +%Y%m%dT%H%M%S) --for $(or $(LIMIT),300) $(ADAPTERS)
+
+bench-drawn: build-raftq
+	@bench/mutants/build.sh && bench/mutants/etcd/build.sh
+	@tools/run.sh root bench/hunt_drawn.py --raftq $(TARGET)/release/raftq --baseline '$(BASELINE)' \
+		--out $(TARGET)/hunt-drawn/$$(date +%Y%m%dT%H%M%S) --for $(or $(LIMIT),1200)
 
 bench-shrink: build-raftq
 	@tools/run.sh root bench/shrink_bugs.py --raftq $(TARGET)/release/raftq \

@@ -8,7 +8,7 @@ import argparse
 import json
 import subprocess
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -58,7 +58,10 @@ def options(description: str | None) -> argparse.ArgumentParser:
 
 
 def hunt(
-    adapter: str, args: argparse.Namespace, is_enough: Callable[[State], bool] = lambda _: False
+    adapter: str,
+    args: argparse.Namespace,
+    is_enough: Callable[[State], bool] = lambda _: False,
+    words: Sequence[str] = (),
 ) -> Path:
     """Hunts until the time is up, or it is enough. Returns the hunt's directory."""
     out: Path = args.out / adapter.replace(":", "-")
@@ -66,6 +69,7 @@ def hunt(
         return out
     args.out.mkdir(parents=True, exist_ok=True)
     command = [args.raftq, "hunt", adapter, f"--for={args.limit}s", "--seed=1", f"--out={out}"]
+    command += words
     with log(out).open("wb") as file, subprocess.Popen(command, stdout=file, stderr=file) as child:
         while True:
             try:
