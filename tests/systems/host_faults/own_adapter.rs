@@ -1,6 +1,5 @@
 //! Runs the embedded cluster with further keys in its adapter.
 
-use super::scenario;
 use raftq_harness::owner::Scratch;
 use raftq_testkit::experiment::{Ran, run_text, run_text_without_root};
 use serde_json::{Value, json};
@@ -31,8 +30,17 @@ impl Privileges {
         let steps: Vec<_> =
             steps.iter().flat_map(|it| [it.clone(), json!({ "until": "done" })]).collect();
         let cluster = format!("adapter: {}, nodes: {nodes}", path.display());
-        let text =
-            scenario(&cluster, &format!("steps: {}\nchecks: [durable, recovers]", json!(steps)));
+        // In a register, the next write may hide a lost one before any read sees that.
+        let text = format!(
+            "cluster: {{ {cluster} }}
+load: {{ workload: set, clients: 2, rate: 50, mix: {{ add: 1 }} }}
+warm_up: 300ms
+settle: 300ms
+steps: {}
+checks: [durable, recovers]
+",
+            json!(steps)
+        );
         if self == Self::Root { run_text(&text, &[]) } else { run_text_without_root(&text) }
     }
 }
