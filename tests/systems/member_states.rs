@@ -87,14 +87,6 @@ fn a_slow_watcher_takes_longer_and_still_gets_its_events() {
 }
 
 #[test]
-fn an_open_watch_ends_with_its_load_and_is_judged() {
-    let load = "{ workload: watch, rate: 50, watchers: 2, watch_for: 1h }";
-    let text = format!("cluster: {{ adapter: 'etcd:quick' }}\nload: {load}\nlasts: 1s\n{BRIEF}");
-    let ran = run_text(&text, &[]);
-    assert_eq!(ran.check("watch"), "holds", "{}", ran.said());
-}
-
-#[test]
 fn a_change_of_members_without_effect_does_not_hold() {
     let directory = tempfile::tempdir().expect("a directory");
     let shipped = fs::read_to_string(root().join("adapters/hashicorp/adapter.yaml")).expect("it");

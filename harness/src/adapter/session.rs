@@ -5,7 +5,7 @@ use super::request::{RequestSpec, Way};
 use super::response::{Interpretation, RawResponse, Unusable, mismatch};
 use super::transport::{self, Arguments, Call, Destination, Transport};
 use super::{Adapter, Inner, NodePlace, bracketed, cluster_fields, request_id, url};
-use crate::clients::{slow_watches, threads};
+use crate::clients::slow_watches;
 use crate::clock::Deadline;
 use crate::system::{Extra, Failure, Promise, Request, Response, Session};
 use crate::{Error, Result};
@@ -288,8 +288,7 @@ fn authorities(node: &NodePlace) -> Vec<String> {
     hosts.flat_map(|host| node.ports.values().map(move |port| format!("{host}:{port}"))).collect()
 }
 
-/// Joins the events in the lines of a watch, up to the revision `until`, the first failure, or the
-/// end of its load.
+/// Joins the events in the lines of a watch, up to the revision `until` or the first failure.
 fn events(
     lines: impl Iterator<Item = Result<Interpretation, Failure>>,
     until: Option<u64>,
@@ -302,9 +301,7 @@ fn events(
             Err(failure) if all.is_empty() => return Err(failure),
             Err(_) => break,
         }
-        let is_complete =
-            until.is_some() && all.last().and_then(|event| event[0].as_u64()) >= until;
-        if is_complete || (until.is_none() && threads::is_stopping()) {
+        if until.is_some() && all.last().and_then(|event| event[0].as_u64()) >= until {
             break;
         }
     }

@@ -4,7 +4,6 @@
 
 use super::counts::Tally;
 use super::plan::{Shared, Sticky, nanos};
-use super::threads::is_stopping;
 use crate::clock::now;
 use crate::history::{Event, Kind};
 use crate::number::to_u32;
@@ -110,7 +109,7 @@ impl<'s> Client<'s> {
     /// the client: a thousand clients that check periodically would slow down other threads.
     fn wait_until(&mut self, due: Duration) -> bool {
         loop {
-            if is_stopping() {
+            if self.shared.stop.load(Ordering::Relaxed) {
                 return false;
             }
             let left = due.saturating_sub(now());

@@ -4,15 +4,15 @@ use super::client::Client;
 use super::counts::{Counts, Tally};
 use super::plan::Shared;
 pub use super::plan::{Plan, Sessions, Sticky};
-use super::threads::Threads;
 use super::writer::Recorder;
 use crate::error::Context;
 use crate::netns::enter;
 use crate::workloads::{Keys, Skew};
 use crate::{Error, Result};
 use crossbeam_channel::bounded;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::thread::JoinHandle;
 
 /// The stack size of a client's thread, in bytes. There may be thousands of threads.
 const STACK: usize = 512 << 10;
@@ -20,8 +20,7 @@ const STACK: usize = 512 << 10;
 /// Running clients. Dropping this stops them.
 pub struct Load {
     shared: Arc<Shared>,
-    callers: Threads,
-    observers: Threads,
+    threads: Vec<JoinHandle<()>>,
 }
 
 /// The results of clients that have stopped.
@@ -55,18 +54,22 @@ impl Load {
             keys,
             sessions,
             recorder,
+            stop: AtomicBool::new(false),
             processes: AtomicU64::new(threads as u64),
             answered: AtomicU64::new(0),
             unrecorded: AtomicU64::new(0),
             tally: Mutex::new(Tally::new()),
             plan,
         });
-        let mut load = Self { shared, callers: Threads::default(), observers: Threads::default() };
-        (0..threads).try_for_each(|i| load.start_client(i))?;
+        let mut load = Self { shared, threads: Vec::new() };
+        for i in 0..threads {
+            let thread = load.client(i)?;
+            load.threads.push(thread);
+        }
         Ok(load)
     }
 
-    fn start_client(&mut self, i: usize) -> Result<()> {
+    fn client(&self, i: usize) -> Result<JoinHandle<()>> {
         let shared = Arc::clone(&self.shared);
         let (ready, started) = bounded(1);
         let work = move || {
@@ -78,10 +81,9 @@ impl Load {
             }
         };
         let thread = std::thread::Builder::new().name(format!("client {i}")).stack_size(STACK);
-        let observes = i >= self.shared.plan.clients;
-        let group = if observes { &mut self.observers } else { &mut self.callers };
-        group.spawn(thread, work).context(|| format!("the thread of client {i}"))?;
-        started.recv().unwrap_or_else(|_| Err(Error::new("a client's thread ended at once")))
+        let thread = thread.spawn(work).context(|| format!("the thread of client {i}"))?;
+        started.recv().unwrap_or_else(|_| Err(Error::new("a client's thread ended at once")))?;
+        Ok(thread)
     }
 
     /// The number of operations that were answered so far.
@@ -108,10 +110,14 @@ impl Load {
         }
     }
 
-    /// An observer notices that it should stop with its next event, so the others go on until then.
     fn join(&mut self) {
-        self.observers.join();
-        self.callers.join();
+        self.shared.stop.store(true, Ordering::Relaxed);
+        for thread in &self.threads {
+            thread.thread().unpark();
+        }
+        for thread in self.threads.drain(..) {
+            let _ = thread.join();
+        }
     }
 }
 

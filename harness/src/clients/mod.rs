@@ -35,7 +35,6 @@ pub mod replicas;
 pub(crate) mod slow_watches;
 #[cfg(test)]
 pub(crate) mod store;
-pub(crate) mod threads;
 mod window;
 mod writer;
 

@@ -9,7 +9,7 @@ use crate::number::to_usize;
 use crate::system::Session;
 use crate::workloads::{Keys, Settings, Workload};
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicU64, AtomicUsize};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -92,6 +92,7 @@ pub(super) struct Shared {
     pub(super) keys: Arc<Keys>,
     pub(super) sessions: Sessions,
     pub(super) recorder: Recorder,
+    pub(super) stop: AtomicBool,
     /// The number of process numbers in use.
     pub(super) processes: AtomicU64,
     pub(super) answered: AtomicU64,

@@ -1,8 +1,7 @@
 //! Watchers that stop reading, so that the buffers of their node fill up.
 
 use super::plan::Sessions;
-use super::threads::is_stopping;
-use crate::clock::Deadline;
+use crate::clock::{now, since};
 use crate::system::{Extra, Failure, Promise, Request, Response, Session};
 use serde_json::Value;
 use std::sync::Arc;
@@ -54,15 +53,14 @@ impl SlowWatches {
     }
 }
 
-/// Makes the pause of a watch that was just opened. It is given up if its load stops.
+/// Makes the pause of a watch that was just opened. A load that stops unparks its clients, and the
+/// watch is then given up.
 pub(crate) fn pause(asked: &Value) -> Result<(), Failure> {
     let Some(pause) = asked[PAUSE_MS].as_u64().map(Duration::from_millis) else { return Ok(()) };
-    let deadline = Deadline::after(pause);
-    while !deadline.passed() {
-        if is_stopping() {
-            return Err(Failure::NotDone("the load stopped during the pause of the watch".into()));
-        }
-        std::thread::park_timeout(deadline.left());
+    let began = now();
+    std::thread::park_timeout(pause);
+    if since(began) < pause {
+        return Err(Failure::NotDone("the load stopped during the pause of the watch".into()));
     }
     Ok(())
 }
