@@ -7,14 +7,6 @@ use super::super::step::{Action, Event, Nodes, Packets, Step};
 use super::super::target_messages::{hand_over, leave_behind};
 use raftq_core::wire::Kind;
 
-/// What an audit shows of a node.
-#[derive(Clone, Copy)]
-pub(super) enum Shown {
-    Memory,
-    Disk,
-    Leadership,
-}
-
 fn vote_requests() -> Packets {
     Packets::messages(&[Kind::VoteRequest, Kind::PreVoteRequest])
 }
@@ -43,17 +35,12 @@ pub(in super::super) fn listen(script: &mut Script<'_>, nodes: Nodes, leader_hol
     script.end([leader_hold]);
 }
 
-/// Any of the audits.
+/// Lets a node show what it has, what it has stored, or what it does as a leader.
 pub(in super::super) fn audit(script: &mut Script<'_>, node: Nodes) {
-    let shown = script.pick(&[Shown::Disk, Shown::Leadership, Shown::Memory]);
-    show(script, node, shown);
-}
-
-fn show(script: &mut Script<'_>, node: Nodes, shown: Shown) {
     let leader_hold = hold_leader_messages(script, node);
-    match shown {
-        Shown::Disk if script.allows(Fault::Kill) => script.restart(node),
-        Shown::Leadership if script.profile.nodes > 2 && script.allows(Fault::Cut) => {
+    match script.rng.u8(0..3) {
+        0 if script.allows(Fault::Kill) => script.restart(node),
+        1 if script.profile.nodes > 2 && script.allows(Fault::Cut) => {
             return elect(script, node, leader_hold);
         }
         _ => {}
@@ -136,34 +123,18 @@ fn next_term(script: &mut Script<'_>) {
 /// A leader is cut off with entries of its own, and returns one or two leaders later. It then
 /// learns its term from an append, and the first entries that it is sent do not fit.
 pub(super) fn return_later(script: &mut Script<'_>) {
-    let is_much_later = script.chance(0.7);
-    let old = bring_back_leader(script, is_much_later);
-    if !maybe_audit(script, old, 0.8) {
-        script.let_clients_observe();
-    }
-}
-
-/// The same without any chance, so that the openings have each audit once.
-pub(super) fn return_and_show(script: &mut Script<'_>, shown: Shown) {
-    let old = bring_back_leader(script, true);
-    if is_possible(script) {
-        show(script, old, shown);
-    } else {
-        script.let_clients_observe();
-    }
-}
-
-fn bring_back_leader(script: &mut Script<'_>, is_much_later: bool) -> Nodes {
     let old = script.name(Nodes::Leader);
     let cut = script.isolate(old);
     script.wait_for(Event::Commit);
-    if is_much_later {
+    if script.chance(0.7) {
         script.let_clients_observe();
         next_term(script);
     }
     script.end([cut]);
     await_acceptance(script, old);
-    old
+    if !maybe_audit(script, old, 0.8) {
+        script.let_clients_observe();
+    }
 }
 
 /// A follower needs a snapshot, and gets it from a later leader than the one that has made it.

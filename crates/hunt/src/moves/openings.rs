@@ -5,7 +5,6 @@ use super::super::fault::Fault;
 use super::super::script::Script;
 use super::super::step::{Action, Event, Nodes, Step};
 use super::super::target_messages::{self, MessageTarget};
-use super::audits::Shown;
 use super::messages::Meanwhile;
 use super::{
     ASK_AGAIN, CATCH_UP, COMPACTED, HALVES, LEADS_AGAIN, Move, REPLACE, RETURN, SLOW_ELECTION,
@@ -53,6 +52,7 @@ pub(crate) fn all() -> Vec<Opening> {
     let new = |name, write| Move::new(name, 0.0, write);
     let with_snapshot = |name, write| Move { needs_snapshot: true, ..new(name, write) };
     let remove = || new("remove members during a cut", members::remove_during_cut);
+    let return_later = || new(RETURN, audits::return_later);
     let hold_vote =
         || new("hold vote_answer", |it| messages::hold(it, MessageTarget::Of(Kind::VoteResponse)));
     let hand_over: Named = ("hand over", |it| {
@@ -85,7 +85,7 @@ pub(crate) fn all() -> Vec<Opening> {
             vec![
                 new(HALVES, links::split_in_halves),
                 new(ASK_AGAIN, audits::ask_voter_again),
-                new(RETURN, |it| audits::return_and_show(it, Shown::Leadership)),
+                return_later(),
             ],
         ),
         compacting(
@@ -109,11 +109,11 @@ pub(crate) fn all() -> Vec<Opening> {
                 new("late append_entries", |it| {
                     messages::late(it, Kind::Append, Meanwhile::Appends);
                 }),
-                new(RETURN, |it| audits::return_and_show(it, Shown::Disk)),
+                return_later(),
                 new("late append_entries", |it| {
                     messages::late(it, Kind::Append, Meanwhile::Compaction);
                 }),
-                new(RETURN, |it| audits::return_and_show(it, Shown::Memory)),
+                return_later(),
             ],
         ),
         compacting(5, Default, Light, twice(&[(SLOW_ELECTION, links::slow_election)])),
