@@ -79,13 +79,6 @@ impl Configuration {
         self.outgoing.iter_mut().for_each(|it| it.others |= members);
     }
 
-    /// The same if it is open whether these members vote.
-    pub(super) fn doubting(mut self, members: Members) -> Self {
-        self.incoming.voters &= !members;
-        self.outgoing.iter_mut().for_each(|it| it.voters &= !members);
-        self
-    }
-
     /// Adds voters, of which nothing was known.
     pub(super) fn include(&mut self, members: Members) {
         self.incoming.voters |= members;

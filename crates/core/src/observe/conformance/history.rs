@@ -31,9 +31,6 @@ pub(super) struct Step {
     pub(super) index: u64,
     /// The members that it adds, and that no message had named before.
     newcomers: Members,
-    /// The removed members that it or an earlier one adds again, until the leader sends to them.
-    /// etcd commits such an entry, and then rejects it.
-    returning: Members,
     /// The highest index that the leader may have committed with it, once it uses a later one.
     used_until: Option<u64>,
 }
@@ -53,6 +50,9 @@ pub(super) struct History {
     steps: Vec<Step>,
     /// All changes up to this index are known.
     pub(super) read: u64,
+    /// The removed members that an entry adds again, until the leader sends to them. etcd commits
+    /// such an entry, and then rejects it.
+    pub(super) returning: Members,
     /// Appends that have overtaken earlier ones.
     early: Vec<Span>,
     /// When the leader first committed as if it had a further change, and `read` at that time.
@@ -62,7 +62,8 @@ pub(super) struct History {
 impl History {
     /// That of a log with this end, which has one unknown configuration.
     pub(super) fn new(effect: TakesEffect, read: u64) -> Self {
-        Self { effect, steps: vec![Step::default()], read, early: Vec::new(), short_since: None }
+        let steps = vec![Step::default()];
+        Self { effect, steps, read, returning: 0, early: Vec::new(), short_since: None }
     }
 
     /// That of another node, which has this log up to an index.
@@ -72,7 +73,11 @@ impl History {
         let is_applied = self.effect == TakesEffect::Applied && self.steps[first].index > 0;
         let steps = self.steps[first.checked_sub(is_applied.into())?..count].iter();
         let steps = steps.map(|step| Step { used_until: None, ..*step }).collect();
-        Some(Self { steps, ..Self::new(self.effect, self.read.min(last)) })
+        Some(Self {
+            steps,
+            returning: self.returning,
+            ..Self::new(self.effect, self.read.min(last))
+        })
     }
 
     /// Notes the members that its node has asked for votes, with a log that ended at `last`.
@@ -131,11 +136,11 @@ impl History {
         let new_voters = newcomers & !self.last().configuration.after(change, roster)?.non_voters();
         self.steps.iter_mut().for_each(|step| step.configuration.exclude(new_voters));
         let configuration = self.last().configuration.after(change, roster)?;
-        let returning = self.last().returning | (added & roster.removed);
+        self.returning |= added & roster.removed;
         let removed = change.members().filter(|it| it.1 == Suffrage::Removed);
         roster.removed |= removed.fold(0, |all, (tag, _)| all | roster.only(tag));
         self.steps.drain(..(self.steps.len() + 1).saturating_sub(KEPT_MAX));
-        self.steps.push(Step { configuration, index, newcomers, returning, used_until: None });
+        self.steps.push(Step { configuration, index, newcomers, used_until: None });
         self.short_since = None;
         Some(())
     }
@@ -143,7 +148,7 @@ impl History {
     /// Notes an append to a member. A leader sends to a new member only after it has applied the
     /// change, so later commits need the new configuration. `end` is the highest index it has sent.
     pub(super) fn reach(&mut self, member: Members, commit: u64, end: u64) {
-        self.steps.iter_mut().for_each(|step| step.returning &= !member);
+        self.returning &= !member;
         if let [.., old, new] = &mut self.steps[..]
             && new.newcomers & member != 0
             && new.index <= commit
@@ -172,6 +177,6 @@ impl History {
             self.steps.iter().take(if is_kept { end } else { 0 }).skip(end.saturating_sub(2));
         steps
             .filter(move |it| it.used_until.is_none_or(|until| index <= until))
-            .map(|it| it.configuration.doubting(it.returning))
+            .map(|it| it.configuration)
     }
 }

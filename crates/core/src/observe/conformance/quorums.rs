@@ -116,5 +116,5 @@ fn tally(
     let latest = history.in_use(index).last()?.best_for(members);
     let is_quorum = |those| history.in_use(index).any(|it| it.best_for(those).is_quorum(those));
     let missed = (!is_quorum(members & !cluster.roster.unseen())).then_some(latest);
-    Some(Tally { nodes, missed, needs_unseen: is_quorum(members) })
+    Some(Tally { nodes, missed, needs_unseen: is_quorum(members | history.returning) })
 }

@@ -59,15 +59,18 @@ fn a_new_voter_counts_once_the_leader_has_applied_it() {
 }
 
 #[test]
-fn a_removed_member_that_is_added_again_counts_only_once_the_leader_sends_to_it() {
+fn a_removed_member_that_is_added_again_is_in_doubt_until_the_leader_sends_to_it() {
     let with = |last| {
         let removal =
             [("single +n4", &[2][..]), ("", &[2, 4]), ("single -n4", &[2, 4]), ("", &[2])];
         let again = [("single ?n4", &[2][..]), ("single +n4", &[2]), ("single +n4", &[2])];
-        alarms(Applied, &script(&[&removal[..], &again, &[("", last), ("", &[2])]].concat()))
+        script(&[&removal[..], &again, &[("", last), ("", &[2])]].concat())
     };
-    assert_eq!(with(&[2]), NONE);
-    assert_eq!(with(&[2, 4]), ["n1, n2, but needed a majority of the voters n1, n2, n3, n4"]);
+    assert_eq!(alarms(Applied, &with(&[2])), NONE);
+    let state = watch(Applied, &with(&[2])).finish().state_of(Invariant::MajorityCommits);
+    assert!(matches!(state, Some(InvariantState::Open(_))), "{state:?}");
+    let said = "n1, n2, but needed a majority of the voters n1, n2, n3, n4";
+    assert_eq!(alarms(Applied, &with(&[2, 4])), [said]);
 }
 
 #[test]

@@ -129,7 +129,7 @@ pub(super) struct Tally {
     /// The latest configuration that it may be using, if they are a quorum in none. Its bits are
     /// members of the roster.
     pub(super) missed: Option<Membership>,
-    /// Whether they would be a quorum with the members that only entries have named.
+    /// Whether they would be a quorum with the members that only entries have named or added again.
     pub(super) needs_unseen: bool,
 }
 
