@@ -1,10 +1,14 @@
 //! Finds out whether a cluster has lost all its data, also if it accepts no writes any more.
 //!
-//! The first write of a run with own disks is a marker, which nothing changes later. A log that has
-//! lost its first entry has lost everything that came before the fault.
+//! The first write of a run that may lose data is a marker, which nothing changes later. A log that
+//! has lost its first entry has lost everything that came before the fault. A history need not show
+//! that: each key may be written again before it is read.
 
+use crate::Experiment;
 use raftq_common::Result;
+use raftq_common::check::CheckName;
 use raftq_common::clock::wait_for;
+use raftq_core::rules::Table;
 use raftq_harness::clients::Sessions;
 use raftq_harness::cluster::Cluster;
 use raftq_harness::system::{Operation, Promise, Request, Response};
@@ -22,10 +26,18 @@ const STEP: Duration = Duration::from_millis(100);
 pub(super) struct Marker(());
 
 impl Marker {
-    pub(super) fn write(cluster: &Cluster, sessions: &Sessions) -> Result<Option<Self>> {
+    pub(super) fn write(
+        (run, table): (&Experiment, &Table),
+        cluster: &Cluster,
+        sessions: &Sessions,
+    ) -> Result<Option<Self>> {
+        let may_lose = run.running.is_none()
+            && run.wants(CheckName::Durable)
+            && !run.scenario.loads.is_empty()
+            && !table.faults.is_empty();
         let promises = cluster.adapter().promises();
         let is_promised = |it| promises.get(it).is_some_and(|promise| *promise != Promise::Nothing);
-        if cluster.adapter().disk().is_none()
+        if !(may_lose || cluster.adapter().disk().is_some())
             || ![Operation::Read, Operation::Write].iter().all(is_promised)
         {
             return Ok(None);
@@ -42,13 +54,11 @@ impl Marker {
     /// Whether the nodes that respond agree that the marker is missing. Stale reads get some time.
     #[expect(clippy::unused_self, reason = "it proves that there was a marker")]
     pub(super) fn is_gone(self, cluster: &Cluster, sessions: &Sessions) -> Result<Option<bool>> {
-        let mut is_gone = None;
+        let (mut is_gone, is_current) = (None, !cluster.adapter().may_be_stale(Operation::Read));
         let found = || {
-            let mut answers = (0..cluster.size()).filter_map(|node| read(sessions, node));
-            answers.find(|exists| {
-                is_gone = Some(!exists);
-                *exists
-            })
+            let answers: Vec<_> = (0..cluster.size()).map(|node| read(sessions, node)).collect();
+            is_gone = answers.iter().flatten().map(|exists| !exists).min().or(is_gone);
+            (is_gone == Some(false) || (is_current && !answers.contains(&None))).then_some(())
         };
         cluster.clients().inside(|| drop(wait_for("the first write", ATTEMPTS, STEP, found)))?;
         Ok(is_gone)

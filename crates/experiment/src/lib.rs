@@ -308,7 +308,7 @@ impl RunState<'_> {
         let (mut sampler, logs) = run.observe_nodes(&cluster, &attachment.table, &recorder)?;
         let sessions = self.sessions(&cluster);
         disk_use::begin(&cluster)?;
-        let marker = data_loss::Marker::write(&cluster, &sessions)?;
+        let marker = data_loss::Marker::write((run, &attachment.table), &cluster, &sessions)?;
         let spread = fleet.as_ref().and_then(|fleet| fleet.sessions(&cluster));
         let (loads, probe, episodes) =
             self.start_clients(&cluster, &host, &sessions, spread.as_ref())?;
@@ -456,11 +456,12 @@ impl RunState<'_> {
             data_loss::prepare_again(cluster)?;
         }
         let from = since(self.epoch);
-        findings.unchanged_loads.extend(loads.missing_slow_watch());
         let ended = loads.end(cluster, sessions, self.epoch, limit, known.is_violated)?;
+        findings.unchanged_loads.extend(ended.iter().find_map(LoadResults::missing_slow_watch));
         findings.final_reads_ns = (from, since(self.epoch));
         if let Some(marker) = marker {
             findings.is_gone = marker.is_gone(cluster, sessions)?;
+            findings.has_own_disks = cluster.adapter().disk().is_some();
         }
         Ok(ended)
     }

@@ -64,6 +64,7 @@ pub(crate) struct LoadResults {
     pub(crate) keys: Arc<Keys>,
     /// Why the final reads are incomplete, if they are.
     pub(crate) unread: Option<String>,
+    slow_watches: SlowWatches,
     /// Set if its final reads may have been stale.
     barrier: Option<BarrierPlan>,
 }
@@ -79,6 +80,13 @@ struct BarrierPlan {
 }
 
 impl LoadResults {
+    /// Says so if watches were to be slow, and no such watch has been answered.
+    pub(crate) fn missing_slow_watch(&self) -> Option<String> {
+        let why = "`watch_pause` had no effect: no slow watch was completed; shorten it and \
+                   `watch_for`, or let the run last longer";
+        self.slow_watches.are_missing().then(|| why.into())
+    }
+
     /// Adds final reads that are current, if the others may have been stale. If the
     /// run `is_decided`, that is not tried for long.
     pub(crate) fn read_behind_barrier(
@@ -209,13 +217,6 @@ impl Loads {
         self.rate.get()
     }
 
-    /// Says so if watches were to be slow, and no such watch has been answered.
-    pub(crate) fn missing_slow_watch(&self) -> Option<String> {
-        let why = "`watch_pause` had no effect: no slow watch was completed; shorten it and \
-                   `watch_for`, or let the run last longer";
-        self.running.iter().any(|one| one.slow_watches.are_missing()).then(|| why.into())
-    }
-
     /// The error, if a history can no longer be written.
     pub(crate) fn failure(&self) -> Option<Error> {
         let failed = self.running.iter().find_map(|one| one.writer.failure())?;
@@ -237,11 +238,11 @@ impl Loads {
         let netns = cluster.clients().path();
         let mut ended = Vec::new();
         // All stop first. One that went on while the others are read would add ever more keys.
-        let stop = |Running { workload, load, value_size, timeout, writer, path, .. }| {
-            (workload, load.stop(), value_size, timeout, writer, path)
+        let stop = |Running { workload, load, slow_watches, value_size, timeout, writer, path }| {
+            (workload, load.stop(), slow_watches, value_size, timeout, writer, path)
         };
         let all: Vec<_> = self.running.into_iter().map(stop).collect();
-        for (workload, stopped, value_size, timeout, writer, path) in all {
+        for (workload, stopped, slow_watches, value_size, timeout, writer, path) in all {
             let from = clients::From { netns: Some(&netns), nodes: &names, epoch, timeout };
             let sessions = &clients::padded(sessions, value_size);
             let recorder = writer.recorder();
@@ -271,6 +272,7 @@ impl Loads {
                 keys: stopped.keys,
                 history: path,
                 unread,
+                slow_watches,
                 barrier: (has_time && is_stale).then_some(plan),
             });
         }

@@ -119,6 +119,17 @@ fn the_loss_of_all_data_is_a_finding_of_its_own() {
 }
 
 #[test]
+fn the_loss_of_all_data_is_seen_although_each_register_is_written_again() {
+    let text = "cluster: { adapter: embedded, nodes: 1 }
+load: { workload: register, clients: 2, keys: 1, per_key: 10000, rate: 50, mix: { write: 1 } }
+warm_up: 300ms
+settle: 300ms
+steps: [{ node: n1, do: wipe }, { until: done }]
+";
+    must_end(&run_text(text, &[]), 1, "all data is gone");
+}
+
+#[test]
 fn progress_needs_writes_on_a_node_that_reaches_a_majority() {
     let ran = |within: &str, lasts: &str, args: &[&str]| {
         let rules = format!(

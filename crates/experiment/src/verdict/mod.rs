@@ -120,6 +120,8 @@ pub struct Findings {
     pub expected: Vec<Expected>,
     /// Whether even the first write of the run is lost, if that could be read.
     pub is_gone: Option<bool>,
+    /// Whether each node had a disk of its own.
+    pub has_own_disks: bool,
     /// Whether all nodes had exited by themselves at the end.
     pub is_dead: bool,
     /// Whether all nodes have the same data, if they were compared.
@@ -234,11 +236,14 @@ struct Recording<'a> {
 impl Recording<'_> {
     fn all(&self, network: &Outcome) -> RunRecord {
         let Self { run, found, .. } = self;
-        let mut checked = Vec::new();
+        let mut checked = self.histories();
         let gone = "all data is gone: no node has even the first write of the run";
         let gone = Checked::new(CheckName::Data, ledger::Outcome::Violated, gone);
-        checked.extend((found.is_gone == Some(true)).then_some(gone));
-        checked.extend(self.histories());
+        // The first violation names a find, and only those with own disks have had this name.
+        let is_shown = checked.iter().any(|one| one.verdict() == CheckVerdict::Violated);
+        if found.is_gone == Some(true) && (found.has_own_disks || !is_shown) {
+            checked.insert(0, gone);
+        }
         checked.extend(found.replicas.clone().or_else(|| crate::replicas::not_offered(run)));
         checked.extend(self.liveness(network));
         checked.extend(network.failovers.checked());
