@@ -305,19 +305,31 @@ impl Space {
 
     /// The values that runs may draw. Each variant may have its own.
     pub(super) fn setting_labels(&self) -> BTreeSet<String> {
-        let drawing = self.setups.iter().filter(|_| self.settings.is_some());
-        let variants: BTreeSet<_> = drawing.map(|setup| self.variant_of(setup)).collect();
-        let adapters = variants.iter().flat_map(|variant| load(variant));
         let states = self.open_states().map(|state| label(OTHER, &state.word().into()));
-        let has_slow_watchers = variants.iter().any(|variant| self.allows_slow_watchers(variant));
+        let has_slow_watchers = self.drawing_adapters().any(|it| self.allows_slow_watchers(&it));
         let others = states.chain(has_slow_watchers.then(loads::slow_watchers_label));
-        adapters.flat_map(|adapter| settings::listed(&adapter)).chain(others).collect()
+        self.drawing_adapters()
+            .flat_map(|adapter| settings::listed(&adapter))
+            .chain(others)
+            .collect()
     }
 
-    pub(super) fn allows_slow_watchers(&self, variant: &str) -> bool {
+    /// Whether runs may draw any setting of the adapter.
+    pub(super) fn lists_settings(&self) -> bool {
+        self.drawing_adapters().any(|adapter| adapter.settings().next().is_some())
+    }
+
+    /// Each variant of the adapter, unless the settings are the user's.
+    fn drawing_adapters(&self) -> impl Iterator<Item = Adapter> {
+        let drawing = self.setups.iter().filter(|_| self.settings.is_some());
+        let variants: BTreeSet<_> = drawing.map(|setup| self.variant_of(setup)).collect();
+        variants.into_iter().flat_map(|variant| load(&variant))
+    }
+
+    pub(super) fn allows_slow_watchers(&self, adapter: &Adapter) -> bool {
         self.settings.as_ref().is_some_and(|it| !it.is_left_out(&loads::slow_watchers_label()))
             && self.faults.contains(&Fault::LargeValues)
-            && load(variant).is_ok_and(|adapter| adapter.streams_watches())
+            && adapter.streams_watches()
     }
 
     /// The states that runs may draw for their last node.

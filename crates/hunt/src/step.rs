@@ -80,7 +80,8 @@ pub(super) enum Action {
     HangDisk,
     FillDisk,
     TraceDisk,
-    FailWrites,
+    /// So many percent of them.
+    FailWrites(u8),
     SlowDisk(u64),
     FailSyncs,
     /// To so many percent.
@@ -279,7 +280,7 @@ impl From<Action> for Fault {
             Action::TornPowerFailure => Self::TornWrite,
             Action::FillDisk => Self::FullDisk,
             Action::TraceDisk => Self::FilePoint,
-            Action::FailWrites => Self::FailedWrite,
+            Action::FailWrites(_) => Self::FailedWrite,
             Action::SlowDisk(_) => Self::SlowDisk,
             Action::FailSyncs => Self::FailedSync,
             Action::LimitCpu(_) => Self::Cpu,
@@ -308,7 +309,10 @@ impl Action {
             Self::HangDisk => json!({ "disk": "hang" }),
             Self::FillDisk => json!({ "disk": "full" }),
             Self::TraceDisk => json!({ "disk": "trace" }),
-            Self::FailWrites => json!({ "disk": { "error": "write" } }),
+            Self::FailWrites(100) => json!({ "disk": { "error": "write" } }),
+            Self::FailWrites(percent) => {
+                json!({ "disk": { "error": { "of": "write", "chance": format!("{percent}%") } } })
+            }
             Self::TornPowerFailure => json!({ "power_failure": { "torn": true } }),
             Self::Drop => "drop".into(),
             Self::SlowDisk(ms) => json!({ "disk": { "slow": millis(ms) } }),

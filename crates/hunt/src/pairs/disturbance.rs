@@ -7,9 +7,13 @@ use crate::fault::Fault;
 use crate::script::Script;
 use crate::step::{Action, Event, Nodes, Packets, Step, Wait};
 use raftq_common::keyword::Keyword;
+use raftq_core::rules::table::steps::LoadChange;
 
 /// After a cut of so many milliseconds, TCP on Linux is silent for five more seconds.
 const LONG_CUT_MS: u64 = 7_000;
+
+/// The percentages of the writes that fail. Only if some succeed does a node go on after an error.
+const FAILING_WRITES: [u8; 2] = [20, 100];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Disturbance {
@@ -232,7 +236,7 @@ impl Disturbance {
         let links = Packets::between(node, Nodes::Rest);
         let action = match self {
             Self::Trace => Action::TraceDisk,
-            Self::FailedWrite => Action::FailWrites,
+            Self::FailedWrite => Action::FailWrites(script.pick(&FAILING_WRITES)),
             Self::FailedSync => Action::FailSyncs,
             Self::FullDisk => Action::FillDisk,
             Self::Kill => Action::Kill,
@@ -277,7 +281,13 @@ impl Disturbance {
 /// A node runs on with a failing disk, at times through an election. Then it is ended, since a
 /// correct one may stay out of service. What a sync has failed to write is lost with the power.
 pub(super) fn outlive_error(script: &mut Script<'_>, scene: &mut Scene, is_of_sync: bool) {
-    script.pause(0.5, 1.0);
+    if script.allows(Fault::Burst) && script.chance(0.7) {
+        // An error then meets several requests that are under way.
+        script.resume_load();
+        script.lasting(Step::on_load(LoadChange::Burst), 0.5, 1.0);
+    } else {
+        script.pause(0.5, 1.0);
+    }
     let can_elect = scene.cause.is_none() && script.profile.nodes > 2 && script.allows(Fault::Cut);
     if can_elect && script.chance(0.3) {
         script.until_elected(Step::on(Nodes::Leader, Action::Cut));

@@ -5,7 +5,7 @@
 //!
 //! ```text
 //! move_goals.rs  the moves that a cluster allows;  pair_goals.rs  its pairs
-//! run_kinds.rs   how they share the time with repetitions
+//! time_shares.rs how they share the time with repetitions
 //! members.rs     who votes in a run
 //! variations.rs  its settings, clients and watchers
 //! selection.rs   those that the user has asked for
@@ -17,17 +17,17 @@ mod episode;
 pub(crate) mod members;
 pub(crate) mod move_goals;
 mod pair_goals;
-mod run_kinds;
 mod scenario;
 mod selection;
 #[cfg(test)]
 mod tests;
+mod time_shares;
 mod variations;
 
-pub(crate) use run_kinds::take_waiting;
 pub(crate) use scenario::snapshot_run;
 pub use selection::MoveSelection;
 pub(crate) use selection::is_named;
+pub(crate) use time_shares::take_waiting;
 
 use crate::attempts::Reachability;
 use crate::coverage::Coverage;
@@ -47,8 +47,8 @@ use pair_goals::PairGoals;
 use raftq_common::Error;
 use raftq_core::rules::table::steps::STEPS_MAX;
 use raftq_core::wire::Kind;
-use run_kinds::RunKind;
 use std::collections::BTreeSet;
+use time_shares::RunKind;
 
 /// The openings are the quickest way to a first find, so no pair is made before them. With a slow
 /// system, they share the time after so many seconds.
@@ -161,15 +161,17 @@ impl Planner<'_> {
             Some(RunKind::Pairs) if !is_opening && number > 0 => [RunKind::Pairs, RunKind::Moves],
             _ => [RunKind::Moves, RunKind::Pairs],
         };
+        // A run that fails to start has to differ from one that has started.
+        let may_vary = !is_opening && self.measured.election_ms.is_some();
+        let has_settings = may_vary && self.has_settings(rng);
         for kind in kinds {
             let planned = match kind {
                 RunKind::Moves => self.run_with_moves(number, rng),
-                RunKind::Pairs => self.run_with_pairs(rng),
+                RunKind::Pairs => self.run_with_pairs(has_settings, rng),
             };
             let Some(mut plan) = planned else { continue };
-            // A run that fails to start has to differ from one that has started.
-            if !is_opening && self.measured.election_ms.is_some() {
-                self.vary(&mut plan, rng)?;
+            if may_vary {
+                self.vary(&mut plan, has_settings, rng)?;
             }
             yaml::load(&plan.scenario)?;
             if !is_opening {
@@ -238,14 +240,15 @@ impl Planner<'_> {
         None
     }
 
-    fn run_with_pairs(&mut self, rng: &mut Rng) -> Option<Plan> {
+    fn run_with_pairs(&mut self, has_settings: bool, rng: &mut Rng) -> Option<Plan> {
         // The first run notes which pairs are possible.
         let drawn = (self.history.coverage.runs > 0).then(|| self.draw_members(true, rng));
         let drawn = drawn.filter(|members| *members != Members::Voters);
-        drawn.into_iter().chain([Members::Voters]).find_map(|members| self.pairs_of(members, rng))
+        let mut all = drawn.into_iter().chain([Members::Voters]);
+        all.find_map(|members| self.pairs_of(members, has_settings, rng))
     }
 
-    fn pairs_of(&mut self, members: Members, rng: &mut Rng) -> Option<Plan> {
+    fn pairs_of(&mut self, members: Members, has_settings: bool, rng: &mut Rng) -> Option<Plan> {
         let number = usize::try_from(self.history.coverage.runs).unwrap_or_default();
         let mut draft =
             self.draft(Setup::for_pairs(number, rng.bool()).with_members(members), number, 0);
@@ -262,6 +265,7 @@ impl Planner<'_> {
         let mut goals =
             PairGoals::new(&draft.profile, self.selection, spent, noted, pending.clone());
         goals.has_chains = self.selection.only.is_empty() && self.space.place == loads::Place::Own;
+        goals.begins_with_common = has_settings || members != Members::Voters;
         let most = if goals.needs_trace() { TRACE_EPISODES_MAX } else { usize::MAX };
         let longest = if has_slow_watchers { SLOW_WATCHERS_SECONDS } else { f64::INFINITY };
         let seconds = self.measured.run_seconds.map(|seconds| seconds.min(longest));

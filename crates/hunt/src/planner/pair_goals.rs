@@ -75,6 +75,9 @@ pub(crate) struct PairGoals<'s> {
     points: Vec<AtPoint>,
     /// Whether further pairs may follow one in its episode.
     pub(super) has_chains: bool,
+    /// Whether the run begins with faults at a follower or a leader, even if other runs have
+    /// reached those. They have not with its settings or members.
+    pub(super) begins_with_common: bool,
 }
 
 #[derive(Clone)]
@@ -131,7 +134,15 @@ impl<'s> PairGoals<'s> {
                 }
             }
         }
-        Self { profile, coverage, pending, pairs, points, has_chains: false }
+        Self {
+            profile,
+            coverage,
+            pending,
+            pairs,
+            points,
+            has_chains: false,
+            begins_with_common: false,
+        }
     }
 
     fn episode(&mut self, links: Vec<Link>, place: &Place<'_>, rng: &mut Rng) -> Option<Episode> {
@@ -297,7 +308,15 @@ impl Goals for PairGoals<'_> {
     type Goal = PairGoal;
 
     fn first(&mut self, place: &Place<'_>, rng: &mut Rng) -> Option<Episode> {
-        self.episode(vec![self.next_trace().filter(|_| place.has_room)?], place, rng)
+        let trace = self.next_trace().filter(|_| place.has_room);
+        if trace.is_some() || !self.begins_with_common || !place.earlier.is_empty() {
+            return self.episode(vec![trace?], place, rng);
+        }
+        // Followers are the more frequent.
+        let at = if rng.u8(..3) == 0 { Situation::Leader } else { Situation::Follower };
+        self.faults_at(at).find(|fault| *fault != Disturbance::Trace)?;
+        let episode = self.episode(vec![(at, self.next_faults(at, rng))], place, rng)?;
+        Some(Episode { goals: vec![at.goal()], ..episode })
     }
 
     fn candidates(&self) -> Vec<Candidate<PairGoal>> {

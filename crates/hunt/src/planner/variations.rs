@@ -16,8 +16,18 @@ const USUAL_WATCHERS_WEIGHT: f64 = 5.0;
 const USUAL_SETTINGS_WEIGHT: f64 = 2.0;
 
 impl Planner<'_> {
-    /// Draws the settings, and for half of the runs with moves the clients.
-    pub(super) fn vary(&mut self, plan: &mut Plan, rng: &mut Rng) -> Result<(), Error> {
+    /// Whether the next run changes settings.
+    pub(super) fn has_settings(&mut self, rng: &mut Rng) -> bool {
+        self.space.lists_settings() && self.is_due("settings", USUAL_SETTINGS_WEIGHT, rng)
+    }
+
+    /// Draws the settings if the run has some, and for half of the runs with moves the clients.
+    pub(super) fn vary(
+        &mut self,
+        plan: &mut Plan,
+        has_settings: bool,
+        rng: &mut Rng,
+    ) -> Result<(), Error> {
         let Some(values) = &self.space.settings else { return Ok(()) };
         // Each variant may have its own.
         let adapter = Adapter::load(plan.variant())?;
@@ -25,10 +35,7 @@ impl Planner<'_> {
             loads::draw_clients(&mut plan.scenario["load"], rng);
         }
         // Not every system runs on one node, and no value should be blamed for that.
-        if plan.nodes() == Some(1) && !self.space.has_run(1) {
-            return Ok(());
-        }
-        if !self.is_due("settings", USUAL_SETTINGS_WEIGHT, rng) {
+        if !has_settings || (plan.nodes() == Some(1) && !self.space.has_run(1)) {
             return Ok(());
         }
         let drawn = values.draw(&adapter, self.history.efforts, rng);
@@ -40,8 +47,8 @@ impl Planner<'_> {
 
     /// Not with `--moves`, which may select nothing but calls.
     pub(super) fn draw_slow_watchers(&mut self, variant: &str, rng: &mut Rng) -> bool {
-        let is_possible =
-            self.selection.only.is_empty() && self.space.allows_slow_watchers(variant);
+        let is_possible = self.selection.only.is_empty()
+            && Adapter::load(variant).is_ok_and(|it| self.space.allows_slow_watchers(&it));
         is_possible && self.is_due("watchers", USUAL_WATCHERS_WEIGHT, rng)
     }
 

@@ -231,7 +231,7 @@ fn pairs_get_five_sixths_of_the_time() {
     let mut hunt = Hunt { has_find: true, ..Hunt::embedded(&[]) };
     let plans = hunt.runs(40);
     let of_pairs = plans.iter().filter(|plan| !plan.pairs.is_empty());
-    let seconds = |plan: &Plan| run_kinds::expected_seconds(plan, &hunt.efforts);
+    let seconds = |plan: &Plan| time_shares::expected_seconds(plan, &hunt.efforts);
     let (of_pairs, all): (f64, f64) =
         (of_pairs.map(seconds).sum(), plans.iter().map(seconds).sum());
     assert!((0.78..0.88).contains(&(of_pairs / all)), "{of_pairs} of {all}");
@@ -326,4 +326,14 @@ fn slow_watchers_are_listed_as_a_value_and_their_run_outlasts_their_pause() {
     assert_eq!(slow.scenario["settle"], "5s");
     hunt.space.settings.as_mut().expect("they are drawn").leave_out(&label);
     assert!(!hunt.take(20).any(|plan| is_slow(&plan)));
+}
+
+#[test]
+fn a_run_with_drawn_settings_begins_with_faults_at_a_follower_or_a_leader() {
+    let mut space = Space::of_adapter("hashicorp", &[]).expect("a space");
+    space.faults.retain(|fault| fault.needs() != crate::fault::Needs::Root);
+    let plans = Hunt { has_find: true, ..Hunt::new(space, &[]) }.runs(30);
+    let drawn = plans.iter().filter(|plan| plan.scenario["cluster"]["settings"].is_object());
+    let first = drawn.filter_map(|plan| Some(plan.pairs.first()?.row()));
+    assert_eq!(BTreeSet::from_iter(first), ["a follower", "a leader"].into());
 }
