@@ -13,7 +13,7 @@ use raftq_core::rules::table::steps::LoadChange;
 const LONG_CUT_MS: u64 = 7_000;
 
 /// The percentages of the writes that fail. Only if some succeed does a node go on after an error.
-const FAILING_WRITES: [u8; 2] = [20, 100];
+const FAILING_WRITES: [u8; 3] = [20, 20, 100];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Disturbance {

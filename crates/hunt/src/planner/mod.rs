@@ -265,7 +265,7 @@ impl Planner<'_> {
         let mut goals =
             PairGoals::new(&draft.profile, self.selection, spent, noted, pending.clone());
         goals.has_chains = self.selection.only.is_empty() && self.space.place == loads::Place::Own;
-        goals.begins_with_common = has_settings || members != Members::Voters;
+        goals.begins_with_common = has_settings;
         let most = if goals.needs_trace() { TRACE_EPISODES_MAX } else { usize::MAX };
         let longest = if has_slow_watchers { SLOW_WATCHERS_SECONDS } else { f64::INFINITY };
         let seconds = self.measured.run_seconds.map(|seconds| seconds.min(longest));

@@ -44,6 +44,9 @@ const REPEAT_WEIGHT: f64 = 0.03;
 /// The share of the pairs that further ones follow.
 const CHAIN_SHARE: f64 = 0.5;
 
+/// How many faults at a follower or a leader a run with drawn settings begins with.
+const COMMON_FAULTS: usize = 3;
+
 /// The weight of a situation that may only be traced.
 const TRACE_WEIGHT: f64 = 0.001;
 
@@ -76,7 +79,7 @@ pub(crate) struct PairGoals<'s> {
     /// Whether further pairs may follow one in its episode.
     pub(super) has_chains: bool,
     /// Whether the run begins with faults at a follower or a leader, even if other runs have
-    /// reached those. They have not with its settings or members.
+    /// reached those. They have not with its settings.
     pub(super) begins_with_common: bool,
 }
 
@@ -314,9 +317,10 @@ impl Goals for PairGoals<'_> {
         }
         // Followers are the more frequent.
         let at = if rng.u8(..3) == 0 { Situation::Leader } else { Situation::Follower };
-        self.faults_at(at).find(|fault| *fault != Disturbance::Trace)?;
-        let episode = self.episode(vec![(at, self.next_faults(at, rng))], place, rng)?;
-        Some(Episode { goals: vec![at.goal()], ..episode })
+        let faults = self.faults_at(at).filter(|fault| *fault != Disturbance::Trace);
+        let faults =
+            Some(rng.choose_multiple(faults, COMMON_FAULTS)).filter(|it| !it.is_empty())?;
+        self.episode(vec![(at, Aim::Faults(faults))], place, rng)
     }
 
     fn candidates(&self) -> Vec<Candidate<PairGoal>> {
