@@ -16,7 +16,7 @@ from hunt_systems import State, hunt, options, state
 
 # The option of hunt_bugs.py for the system, the mutant, and what its violations contain.
 MUTANTS = {
-    "settings": ("--mutants", "cached-before-store", "failed (write|sync).*LogCache.*log not found"),
+    "settings": ("--mutants", "cached-before-store", "failed write.*LogCache.*log not found"),
     "load": ("--etcd", "full-watch-compacted", "a watch left out"),
     "members": ("--mutants", "removal-not-saved", "the members differ|majority_"),
     "chains": ("--etcd", "asks-before-store", "terms_hold|one_vote"),

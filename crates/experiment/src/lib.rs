@@ -461,7 +461,7 @@ impl RunState<'_> {
         findings.final_reads_ns = (from, since(self.epoch));
         if let Some(marker) = marker {
             findings.is_gone = marker.is_gone(cluster, sessions)?;
-            findings.has_own_disks = cluster.adapter().disk().is_some();
+            findings.own_disk = cluster.adapter().disk().map(|disk| disk.kind);
         }
         Ok(ended)
     }

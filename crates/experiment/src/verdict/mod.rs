@@ -120,8 +120,8 @@ pub struct Findings {
     pub expected: Vec<Expected>,
     /// Whether even the first write of the run is lost, if that could be read.
     pub is_gone: Option<bool>,
-    /// Whether each node had a disk of its own.
-    pub has_own_disks: bool,
+    /// The file system of the nodes, if each had a disk of its own.
+    pub own_disk: Option<raftq_common::host_fault::FileSystem>,
     /// Whether all nodes had exited by themselves at the end.
     pub is_dead: bool,
     /// Whether all nodes have the same data, if they were compared.
@@ -241,7 +241,7 @@ impl Recording<'_> {
         let gone = Checked::new(CheckName::Data, ledger::Outcome::Violated, gone);
         // The first violation names a find, and only those with own disks have had this name.
         let is_shown = checked.iter().any(|one| one.verdict() == CheckVerdict::Violated);
-        if found.is_gone == Some(true) && (found.has_own_disks || !is_shown) {
+        if found.is_gone == Some(true) && (found.own_disk.is_some() || !is_shown) {
             checked.insert(0, gone);
         }
         checked.extend(found.replicas.clone().or_else(|| crate::replicas::not_offered(run)));
