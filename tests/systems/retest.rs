@@ -88,8 +88,10 @@ rules: [{ node: random follower, do: kill, for: 50ms }]";
 fn a_check_that_is_listed_only_if_violated_has_to_be_made() {
     let directory = project();
     let at = directory.path();
-    let find =
-        "find: { violates: data, failed: 5 of 5 }\nrules: [{ node: n1, do: kill, for: 50ms }]";
+    // Without `durable`, only a run with own disks writes the key of `data`.
+    let find = "find: { violates: data, failed: 5 of 5 }
+checks: [recovers]
+rules: [{ node: n1, do: kill, for: 50ms }]";
     fs::write(at.join("f.yaml"), [RESTART, find].concat()).expect("a find");
     must_say(at, "retest f.yaml --runs 1", 2, "the run has not checked `data`");
     edit(&at.join("f.yaml"), "nodes: 1", "nodes: 1, disk: ext4");
