@@ -8,7 +8,9 @@ use crate::Experiment;
 use raftq_common::Result;
 use raftq_common::check::CheckName;
 use raftq_common::clock::wait_for;
+use raftq_controller::job::may_end_node;
 use raftq_core::rules::Table;
+use raftq_core::rules::table::{Fault, ProcessAction};
 use raftq_harness::clients::Sessions;
 use raftq_harness::cluster::Cluster;
 use raftq_harness::system::{Operation, Promise, Request, Response};
@@ -34,7 +36,7 @@ impl Marker {
         let may_lose = run.running.is_none()
             && run.wants(CheckName::Durable)
             && !run.scenario.loads.is_empty()
-            && !table.faults.is_empty();
+            && table.faults.iter().any(may_lose_data);
         let promises = cluster.adapter().promises();
         let is_promised = |it| promises.get(it).is_some_and(|promise| *promise != Promise::Nothing);
         if !(may_lose || cluster.adapter().disk().is_some())
@@ -63,6 +65,13 @@ impl Marker {
         cluster.clients().inside(|| drop(wait_for("the first write", ATTEMPTS, STEP, found)))?;
         Ok(is_gone)
     }
+}
+
+/// A jump of the clock is not among these faults: it may rightly let the marker expire.
+fn may_lose_data(fault: &Fault) -> bool {
+    use ProcessAction::{Downgrade, Roll, Upgrade};
+    let restarts = may_end_node(fault) || matches!(fault.action, Roll | Upgrade | Downgrade);
+    restarts || fault.action.wipes()
 }
 
 /// Makes the adapter's `prepare` call again. A cluster that has lost its bucket or its table then

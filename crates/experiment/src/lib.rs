@@ -452,7 +452,8 @@ impl RunState<'_> {
             Some(_) => READ_BACK_MAX,
         };
         let marker = marker.filter(|_| !findings.is_dead && findings.recovery.is_some());
-        if marker.is_some() && !findings.has_recovered() {
+        findings.own_disk = cluster.adapter().disk().map(|disk| disk.kind);
+        if marker.is_some() && findings.own_disk.is_some() && !findings.has_recovered() {
             data_loss::prepare_again(cluster)?;
         }
         let from = since(self.epoch);
@@ -461,7 +462,6 @@ impl RunState<'_> {
         findings.final_reads_ns = (from, since(self.epoch));
         if let Some(marker) = marker {
             findings.is_gone = marker.is_gone(cluster, sessions)?;
-            findings.own_disk = cluster.adapter().disk().map(|disk| disk.kind);
         }
         Ok(ended)
     }

@@ -239,7 +239,8 @@ impl Recording<'_> {
         let mut checked = self.histories();
         let gone = "all data is gone: no node has even the first write of the run";
         let gone = Checked::new(CheckName::Data, ledger::Outcome::Violated, gone);
-        // The first violation names a find, and only those with own disks have had this name.
+        // A find is named after its first violation. Earlier releases checked `data` only with own
+        // disks, so elsewhere it must not replace the name that a history gives.
         let is_shown = checked.iter().any(|one| one.verdict() == CheckVerdict::Violated);
         if found.is_gone == Some(true) && (found.own_disk.is_some() || !is_shown) {
             checked.insert(0, gone);

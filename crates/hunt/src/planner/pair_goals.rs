@@ -315,7 +315,7 @@ impl Goals for PairGoals<'_> {
         if trace.is_some() || !self.begins_with_common || !place.earlier.is_empty() {
             return self.episode(vec![trace?], place, rng);
         }
-        // Followers are the more frequent.
+        // Most nodes of a cluster are followers.
         let at = if rng.u8(..3) == 0 { Situation::Leader } else { Situation::Follower };
         let faults = self.faults_at(at).filter(|fault| *fault != Disturbance::Trace);
         let faults =
