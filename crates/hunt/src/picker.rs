@@ -7,8 +7,9 @@ use std::collections::BTreeMap;
 /// The most by which cost changes a share. Bugs do not prefer cheap goals.
 const COST_FACTOR_MAX: f64 = 2.0;
 
-/// Until it is measured, an episode counts as at most so many usual ones.
-const LENGTH_MAX: usize = 5;
+/// Until it is measured, an episode counts as at most so many moves or pairs. Those that have more
+/// are crashes at file points, which are quick.
+const ATTEMPTS_MAX: usize = 7;
 
 /// A goal that is possible now.
 pub(crate) struct Candidate<Goal> {
@@ -104,11 +105,17 @@ impl Efforts {
 
     /// How long an episode with these goals and so many moves or pairs will take, in seconds.
     pub(crate) fn expected(&self, goals: &[String], attempts: usize) -> f64 {
-        let mean = |(seconds, count): (f64, f64)| (count > 0.0).then(|| seconds / count);
-        let parts = |effort: &Effort| (effort.seconds, f64::from(effort.episodes));
-        let all = self.0.values().map(parts).fold((0.0, 0.0), |a, b| (a.0 + b.0, a.1 + b.1));
-        let own = goals.first().and_then(|key| mean(parts(&self.of(key))));
-        own.unwrap_or_else(|| mean(all).unwrap_or(1.0) * attempts.clamp(1, LENGTH_MAX) as f64)
+        let own = goals.first().map(|key| self.of(key)).filter(|effort| effort.episodes > 0);
+        if let Some(Effort { seconds, episodes, .. }) = own {
+            return seconds / f64::from(episodes);
+        }
+        let add = |sum: Effort, one: &Effort| Effort {
+            attempts: sum.attempts.saturating_add(one.attempts),
+            seconds: sum.seconds + one.seconds,
+            ..sum
+        };
+        let each = self.0.values().fold(Effort::default(), add).cost().unwrap_or(1.0);
+        each * attempts.clamp(1, ATTEMPTS_MAX) as f64
     }
 }
 
@@ -129,6 +136,16 @@ mod tests {
             turns[goal] += 1;
         }
         turns.map(|count| (count + 5) / 10 * 10)
+    }
+
+    #[test]
+    fn long_episodes_of_other_goals_do_not_make_a_new_one_seem_long() {
+        let mut efforts = Efforts::default();
+        efforts.learn("many pairs", 10, 30.0);
+        let expected =
+            |goal: &str, attempts| efforts.expected(&[goal.into()], attempts).to_string();
+        let all = [expected("many pairs", 10), expected("a move", 1), expected("a sweep", 40)];
+        assert_eq!(all, ["30", "3", "21"]);
     }
 
     #[test]

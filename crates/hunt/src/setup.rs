@@ -81,6 +81,15 @@ impl Setup {
         Self { nodes, has_snapshots, disks, clients, members: Members::Voters }
     }
 
+    /// That of a run in which nodes are often in the middle of a write.
+    pub(super) const BUSY: Self = Self {
+        nodes: 3,
+        has_snapshots: false,
+        disks: Disks::Shared,
+        clients: Clients::Shared(Traffic::Busy),
+        members: Members::Voters,
+    };
+
     /// That of the n-th run with pairs. Only changes of members need a fourth node.
     pub(crate) const fn for_pairs(number: usize, is_strict: bool) -> Self {
         let disks = if is_strict { Disks::Strict } else { Disks::Default };

@@ -37,6 +37,7 @@ const REPLACE: &str = "replace a member";
 const COMPACTED: &str = "audit a follower that has compacted";
 const ASK_AGAIN: &str = "ask a voter again";
 const SLOW_ELECTION: &str = "slow down an election";
+pub(super) const KILL_OFTEN: &str = "kill often";
 const CATCH_UP: &str = "send a snapshot of an earlier term";
 
 /// One kind of move.
@@ -136,7 +137,7 @@ pub(super) fn all() -> Vec<Move> {
         Move::new("end some nodes", 1.0, nodes::end_some),
         Move::new("end all nodes", 2.0, nodes::end_all),
         Move::new("end nodes after a write", 0.5, nodes::end_after_write),
-        Move::new("kill often", 1.0, nodes::kill_often),
+        Move::new(KILL_OFTEN, 1.0, nodes::kill_often),
         Move::new("pause the leader", 1.5, nodes::pause_leader),
         Move::new("change a clock", 1.5, nodes::change_clock),
         Move::new("fail syncs", 1.5, nodes::fail_syncs),

@@ -7,8 +7,8 @@ use super::super::step::{Action, Event, Nodes, Step};
 use super::super::target_messages::{self, MessageTarget};
 use super::messages::Meanwhile;
 use super::{
-    ASK_AGAIN, CATCH_UP, COMPACTED, HALVES, LEADS_AGAIN, Move, REPLACE, RETURN, SLOW_ELECTION,
-    audits, links, members, messages, nodes,
+    ASK_AGAIN, CATCH_UP, COMPACTED, HALVES, KILL_OFTEN, LEADS_AGAIN, Move, REPLACE, RETURN,
+    SLOW_ELECTION, audits, links, members, messages, nodes,
 };
 use crate::loads::Traffic::{self, Busy, Light, Usual};
 use crate::setup::{Clients, Disks, Members, Setup};
@@ -64,7 +64,7 @@ pub(crate) fn all() -> Vec<Opening> {
     vec![
         // It ends soon, and has measured an election then.
         compacting(3, Strict, Usual, vec![new("depose the leader", depose)]),
-        plain(3, Shared, Busy, twice(&[("kill often", nodes::kill_often)])),
+        plain(3, Shared, Busy, twice(&[(KILL_OFTEN, nodes::kill_often)])),
         plain(5, Shared, Light, vec![remove()]),
         plain(
             3,

@@ -33,7 +33,7 @@ use crate::attempts::Reachability;
 use crate::coverage::Coverage;
 use crate::fault::Fault;
 use crate::loads;
-use crate::moves::{Move, openings};
+use crate::moves::{KILL_OFTEN, Move, openings};
 use crate::pairs::attempt::Attempt;
 use crate::picker::{Candidate, Efforts};
 use crate::plan::Plan;
@@ -59,6 +59,9 @@ const DRAWN_OPENING_EPISODES: usize = 6;
 
 /// One run with moves in so many begins with a power failure, and has not synced its first start.
 const FIRST_START_EVERY: usize = 50;
+
+/// One run with drawn moves in so many only kills nodes, under a busy load.
+const KILLS_EVERY: usize = 7;
 
 /// The goal of the run that only measures an election, and after how many seconds it is due.
 const MEASURING: &str = "measure an election";
@@ -166,7 +169,9 @@ impl Planner<'_> {
         let has_settings = may_vary && self.has_settings(rng);
         for kind in kinds {
             let planned = match kind {
-                RunKind::Moves => self.run_with_moves(number, rng),
+                RunKind::Moves => {
+                    self.run_with_kills(number, rng).or_else(|| self.run_with_moves(number, rng))
+                }
                 RunKind::Pairs => self.run_with_pairs(has_settings, rng),
             };
             let Some(mut plan) = planned else { continue };
@@ -198,6 +203,23 @@ impl Planner<'_> {
         goals.begin_with(opening.moves);
         let episodes = fill(&mut goals, self.history.efforts, (0, None), self.selection, rng);
         self.history.coverage.extra_runs += u64::from(!episodes.is_empty());
+        (!episodes.is_empty()).then(|| self.finish(draft, episodes, rng))
+    }
+
+    /// A race between two threads of a node may show in one of dozens of crashes, and only under
+    /// load. Other runs have too few of those.
+    fn run_with_kills(&mut self, number: usize, rng: &mut Rng) -> Option<Plan> {
+        let Space { loads, place, spent, .. } = self.space;
+        let is_due = number.checked_sub(openings::all().len())?.is_multiple_of(KILLS_EVERY)
+            && self.selection.has_openings()
+            && loads.is_some()
+            && *place == loads::Place::Own
+            && !spent.contains(KILL_OFTEN);
+        let draft = is_due.then(|| self.draft(Setup::BUSY, number, 0))?;
+        let only = MoveSelection { only: vec![KILL_OFTEN.into()], is_random: false };
+        let mut goals = MoveGoals::new(&draft.profile, &only, spent);
+        let size = (self.measured.episodes, self.measured.run_seconds);
+        let episodes = fill(&mut goals, self.history.efforts, size, &only, rng);
         (!episodes.is_empty()).then(|| self.finish(draft, episodes, rng))
     }
 

@@ -337,3 +337,17 @@ fn a_run_with_drawn_settings_begins_with_faults_at_a_follower_or_a_leader() {
     let first = drawn.filter_map(|plan| Some(plan.pairs.first()?.row()));
     assert_eq!(BTreeSet::from_iter(first), ["a follower", "a leader"].into());
 }
+
+#[test]
+fn some_runs_after_the_openings_only_kill_nodes_under_a_busy_load() {
+    let count = |mut hunt: Hunt| {
+        hunt.planned = vec![Plan::default(); openings::all().len()];
+        let is_busy = |plan: &Plan| plan.scenario["load"].to_string().contains(r#""per_key":1500"#);
+        let only_kills = |plan: &Plan| plan.moves.concat().iter().all(|name| name == KILL_OFTEN);
+        hunt.take(40).filter(|plan| is_busy(plan) && only_kills(plan)).count()
+    };
+    assert!(count(Hunt::embedded(&[])) > 0);
+    let mut after_find = Hunt::embedded(&[]);
+    after_find.space.spent.insert(KILL_OFTEN.into());
+    assert_eq!(count(after_find), 0);
+}
