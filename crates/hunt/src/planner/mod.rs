@@ -218,9 +218,16 @@ impl Planner<'_> {
         let draft = is_due.then(|| self.draft(Setup::BUSY, number, 0))?;
         let only = MoveSelection { only: vec![KILL_OFTEN.into()], is_random: false };
         let mut goals = MoveGoals::new(&draft.profile, &only, spent);
+        goals.begin_with(self.missed_openings(draft.variant()));
         let size = (self.measured.episodes, self.measured.run_seconds);
         let episodes = fill(&mut goals, self.history.efforts, size, &only, rng);
         (!episodes.is_empty()).then(|| self.finish(draft, episodes, rng))
+    }
+
+    /// The openings that have not reached their situation, and that no later run would draw.
+    fn missed_openings(&self, variant: &str) -> Vec<Move> {
+        let is_open = |one: &Move| self.history.reach.is_open(variant, one.situation());
+        openings::never_drawn().filter(is_open).collect()
     }
 
     /// The first setup in which any move is possible gets the run.
@@ -248,9 +255,7 @@ impl Planner<'_> {
             let most = if opening().is_some() { DRAWN_OPENING_EPISODES } else { usize::MAX };
             let count = if first.is_empty() { self.measured.episodes.min(most) } else { 1 };
             if first.is_empty() && self.selection.has_openings() {
-                let is_open =
-                    |one: &Move| self.history.reach.is_open(draft.variant(), one.situation());
-                first.extend(openings::never_drawn().filter(is_open));
+                first = self.missed_openings(draft.variant());
             }
             goals.begin_with(first);
             let size = (count, self.measured.run_seconds);
