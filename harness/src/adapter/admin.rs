@@ -76,6 +76,13 @@ impl Adapter {
         self.admin_request(what).is_some_and(|call| call.start_first)
     }
 
+    /// How long a node cannot be added again after this request.
+    #[must_use]
+    pub fn again_after(&self, what: Admin) -> Duration {
+        let time = self.admin_request(what).and_then(|call| call.again_after.as_ref());
+        time.map_or(Duration::ZERO, |time| time.0)
+    }
+
     /// Makes such a request once. Returns an error if the adapter does not define the request, or
     /// if it cannot be made.
     pub fn administer(

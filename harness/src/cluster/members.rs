@@ -132,6 +132,10 @@ impl Cluster {
             return Err(Error::new(format!("{} already belongs to the cluster", self.name(i))));
         }
         self.wipe(i)?;
+        let allowed = self.node(i).next_addition;
+        while !allowed.passed() && !self.has_given_up() {
+            pause(AGAIN.min(allowed.left()));
+        }
         let has_started = std::cell::Cell::new(false);
         let mut start = || {
             if !has_started.replace(true) {
@@ -149,6 +153,7 @@ impl Cluster {
         } else {
             self.administer(call, i)
         };
+        self.node(i).next_addition = Deadline::after(self.adapter.again_after(call));
         if let Err(error) = added {
             self.node(i).leaving = has_started.get();
             self.set_member(i, false);

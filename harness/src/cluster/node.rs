@@ -6,7 +6,7 @@ use super::machine::{Machine, NodeAction};
 use super::panics::null_pointer::NullPointer;
 use super::panics::{EXCUSED, EXITED, NOTE};
 use crate::adapter::{Adapter, CleanLog, Joining, Program};
-use crate::clock::now;
+use crate::clock::{Deadline, now};
 use crate::error::Context;
 use crate::process::end_of;
 use crate::text::on_terminal;
@@ -66,6 +66,8 @@ pub(super) struct Node {
     output: Option<CleanLog>,
     /// Whether the node was added to a running cluster.
     pub(super) joined: bool,
+    /// When it may be added again.
+    pub(super) next_addition: Deadline,
     /// Whether it is started with the release to which the cluster is upgraded.
     pub(super) upgraded: bool,
     /// Whether the node is being removed. In some systems it then ends by itself.
@@ -106,6 +108,7 @@ impl Node {
             adapter,
             output: None,
             joined: false,
+            next_addition: Deadline::after(Duration::ZERO),
             upgraded: false,
             leaving: false,
             was_removed: false,
