@@ -139,10 +139,12 @@ fn clients_only_read_or_only_write_if_a_step_says_so() {
 
 #[test]
 fn a_short_wait_ends_only_if_its_event_cannot_come() {
-    // Each of the first three would outlast the test.
+    // `first`, `second` and `third` would outlast the test. `second` names a message, since the
+    // kernel of a killed node still sends packets.
     let steps = "  - { let: { a: random 2 }, node: a, do: kill }
+  - { until: done }
   - { name: first, until: commit, within: 1h }
-  - { name: second, until: { from: a }, within: 1h }
+  - { name: second, until: { from: a, message: snapshot }, within: 1h }
   - { name: third, until: disk_held, within: 1h }
   - { name: fourth, end: all, until: commit, within: 1h }
   - { name: fifth, node: random follower, do: kill, until: commit, within: 1h }
