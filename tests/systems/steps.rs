@@ -138,6 +138,20 @@ fn clients_only_read_or_only_write_if_a_step_says_so() {
 }
 
 #[test]
+fn a_member_that_a_step_has_added_again_gets_later_faults() {
+    let steps = "  - { node: n3, do: remove }
+  - { node: n3, do: add, until: done }
+  - { name: again, node: n3, do: remove }
+  - { node: n3, do: add, until: done }
+  - { name: later, node: n3, do: kill, until: commit }\n";
+    let ran = run(&with_steps(steps), &[]);
+    assert_eq!(ran.code, Some(0), "{}", ran.said());
+    for words in ["\"again\" n3 remove done", "\"later\" n3 kill done"] {
+        assert!(ran.said().contains(words), "{}", ran.said());
+    }
+}
+
+#[test]
 fn a_short_wait_ends_only_if_its_event_cannot_come() {
     // `first`, `second` and `third` would outlast the test. `second` names a message, since the
     // kernel of a killed node still sends packets.

@@ -42,6 +42,7 @@ pub(super) struct Activation {
     /// The nodes of its fault.
     pub(super) nodes: NodeBits,
     /// Those that it keeps down or paused. `None` if it is no such fault, or has had no jobs yet.
+    /// For a removal, those that no other fault has added again; `None` until one has.
     pub(super) keeps: Option<NodeBits>,
     /// Those that it has not paused yet, because they are down.
     pub(super) deferred: NodeBits,

@@ -105,6 +105,11 @@ impl Job {
         !self.undo && matches!(self.action, Start | Add | AddLearner | Replace)
     }
 
+    /// Whether it adds a node that was removed, other than by undoing.
+    pub(crate) fn adds_member(&self) -> bool {
+        !self.undo && matches!(self.action, ProcessAction::Add | ProcessAction::AddLearner)
+    }
+
     /// Whether it waits for the cluster, or for a node that may be slow.
     #[must_use]
     pub fn is_slow(&self) -> bool {

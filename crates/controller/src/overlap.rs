@@ -70,10 +70,14 @@ impl Controller {
             None => Overlap::None,
         };
         for other in self.records.slots.clone() {
-            let outage = Outage::of(self.records[other].fault().action);
-            let is_ended = outage.is_some_and(|outage| self.ends(job, outage));
+            let action = self.records[other].fault().action;
+            let is_ended = Outage::of(action).is_some_and(|outage| self.ends(job, outage));
+            let is_added_back = action == ProcessAction::Remove && job.adds_member();
             for fault in &mut self.records[other].open {
                 fault.keeps = fault.keeps.map(|nodes| if is_ended { nodes & !node } else { nodes });
+                if is_added_back {
+                    fault.keeps = Some(fault.keeps.unwrap_or(fault.nodes) & !node);
+                }
                 fault.deferred &= if job.overlap == Overlap::ThenPause { !node } else { !0 };
             }
         }
