@@ -175,7 +175,11 @@ impl RunState<'_> {
                 self.say(&format!("removed {earlier} keys that an earlier run had left"));
             }
         } else {
-            self.say(&format!("starting {} nodes of {}", cluster.size(), adapter.name()));
+            let settings = self.run.scenario.settings.iter();
+            let settings = Vec::from_iter(settings.map(|(name, value)| format!("{name}: {value}")));
+            let settings =
+                settings.first().map_or_default(|_| format!(" with {}", settings.join(", ")));
+            self.say(&format!("starting {} nodes of {}{settings}", cluster.size(), adapter.name()));
             if let Some(notifier) = attached.births() {
                 let secrets = Arc::clone(adapter.secrets());
                 notifier.members(false);

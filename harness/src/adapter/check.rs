@@ -12,9 +12,10 @@ use super::program::numbers;
 use super::request::{RequestSpec, Way};
 use super::template::Templates;
 use super::texts::Template;
-use super::{tree, variant};
+use super::{Admin, tree, variant};
 use crate::system::Operation;
 use crate::{Error, Result, schema};
+use raftq_common::keyword::Keyword;
 use raftq_core::wire::described::{self, Mistake};
 use raftq_core::yaml::diagnostic::{Diagnostic, Sink, Span};
 use raftq_core::yaml::document::{self, Node};
@@ -27,6 +28,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 use std::ops::Range;
 use std::path::{Component, Path};
+use std::time::Duration;
 use ureq::http::HeaderName;
 
 /// The JSON schema of adapter files.
@@ -39,6 +41,24 @@ const TITLE: &str = "raftq adapter";
 
 /// The limit of errors that are reported at once.
 const LISTED_MAX: usize = 20;
+
+/// A longer wait would use up the time in which a step or a healing has to be done.
+const AGAIN_AFTER_MAX: Duration = Duration::from_secs(5);
+
+/// What the request of a call can use.
+const CALL_VARIABLES: [&str; 11] = [
+    "node",
+    "nodes",
+    "peers",
+    "target",
+    "member",
+    "kept",
+    "secret",
+    "connect",
+    "folder",
+    "request_id",
+    "request_number",
+];
 
 /// A valid file, with the positions of its parts.
 pub(super) struct Checked {
@@ -126,6 +146,7 @@ impl<'t> Checker<'t> {
         self.secrets = secrets.iter().map(|(name, _)| name.text.clone()).collect();
         let before = self.found.len();
         self.structure(tree);
+        self.calls(tree);
         let mut json = tree.to_json();
         if let Some(description) = json.get_mut("protocol").filter(|it| it.is_object()) {
             self.description(tree, description);
@@ -263,6 +284,7 @@ impl<'t> Checker<'t> {
     /// Checks what a schema cannot express.
     fn meaning(&mut self, tree: &Node, file: &AdapterFile) {
         self.has_no_data(tree, file);
+        self.pauses_between_additions(tree, file);
         self.settings(tree, file);
         self.header_names(tree, &["headers"], &file.headers);
         self.header_names(tree, &["connect", "headers"], &file.connect.headers);
@@ -405,6 +427,39 @@ impl<'t> Checker<'t> {
                 let [section, name] = what.place();
                 let (path, key) = ([section, name, "answers"], format!("{section}.{name}"));
                 self.wrong(tree.locate(&path), &key, "its responses have no data; write `is`");
+            }
+        }
+    }
+
+    fn pauses_between_additions(&mut self, tree: &Node, file: &AdapterFile) {
+        for (what, call) in file.admin_requests() {
+            let Some(time) = &call.again_after else { continue };
+            let why = match what {
+                Admin::Add | Admin::AddLearner if time.0 <= AGAIN_AFTER_MAX => continue,
+                Admin::Add | Admin::AddLearner => {
+                    format!("`again_after` can be at most {AGAIN_AFTER_MAX:?}")
+                }
+                _ => "`again_after` can only be used with `add` and `add_learner`".into(),
+            };
+            let [section, name] = what.place();
+            let at = tree.locate(&[section, name, "again_after"]);
+            self.wrong(at, &format!("{section}.{name}"), &why);
+        }
+    }
+
+    /// Checks their names and their variables. A hunt would make a wrong call only after minutes.
+    fn calls(&mut self, tree: &Node) {
+        for (name, call) in tree.get("calls").map_or_default(Node::entries) {
+            if Keyword::parse(&name.text).is_none() {
+                let what = "a name has up to 24 lower-case letters, digits, spaces, `_` and `-`";
+                self.wrong(name.span, "calls", what);
+            }
+            for (text, node) in tree::texts(call, Some("answers")) {
+                let mut used = self.templates.variables_of(text).into_iter();
+                if let Some(unknown) = used.find(|used| !CALL_VARIABLES.contains(&used.as_str())) {
+                    let help = hint(&unknown, &CALL_VARIABLES);
+                    self.wrong(node.span, "calls", &format!("there is no `{unknown}`; {help}"));
+                }
             }
         }
     }

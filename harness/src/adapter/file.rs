@@ -358,7 +358,8 @@ pub(super) struct AdminRequest {
     /// For `add` and `add_learner`: the empty node is started before the request, and not after it.
     #[serde(default)]
     pub(super) start_first: bool,
-    /// For `add` and `add_learner`: the shortest time until the same node is added again.
+    /// For `add` and `add_learner`: the shortest time until the same node is added again, up to
+    /// 5 s.
     pub(super) again_after: Option<DurationText>,
     /// The request.
     #[serde(flatten)]

@@ -34,6 +34,9 @@ impl SettingFields {
         of_node: &[&str],
         templates: &Templates,
     ) -> Option<String> {
+        if self.values.is_empty() {
+            return Some("it has no `values`; to drop a setting in a variant, write `null`".into());
+        }
         let names_it = |text: &str| {
             let fields = templates.fields_of("settings", text).unwrap_or_default();
             let indexed = [format!("settings['{name}']"), format!("settings[\"{name}\"]")];
@@ -157,6 +160,7 @@ variants:
             ),
             (&FILE.replace("{{ value }}", "0"), &[], json!({ "pre-vote": true }), "only be false"),
             (&FILE.replace("{{ value }}", "{{ valeu }}"), &[], json!({}), "no `valeu`"),
+            (&FILE.replace("[0]", "[]"), &[], json!({}), "settings.cache: it has no `values`"),
             (&FILE.replace("[0]", "[[0]]"), &[], json!({}), "settings.cache.values"),
         ] {
             let error = read(text, variants, chosen).expect_err("a refusal").to_string();

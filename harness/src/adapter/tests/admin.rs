@@ -87,6 +87,10 @@ fn a_wrong_call_to_the_cluster_is_reported_by_its_name() {
             "unknown key `at`",
         ),
         ("  compact:", "  compacts:", "did you mean `compact`?"),
+        ("at: target", "again_after: 1s", "admin.compact: `again_after` can only be used with"),
+        ("  compact:", "  add:\n    again_after: 1m", "admin.add: `again_after` can be at most 5s"),
+        ("  compact:", "calls:\n  backup:\n    body: '{{ traget }}'", "did you mean `target`?"),
+        ("  compact:", "calls:\n  Backup:", "calls: a name has up to 24 lower-case letters"),
     ] {
         let message = message(from, to);
         assert!(message.contains(word), "{word}: {message}");
