@@ -86,6 +86,13 @@ pub(super) fn of_scenario(scenario: &EditableScenario) -> Faults {
     all
 }
 
+/// When a node has first exited without an excuse. No later fault has caused that.
+pub(super) fn first_exit(mut facts: impl Iterator<Item = TimedFact>) -> Option<u64> {
+    facts
+        .find(|event| matches!(event.fact, Fact::Exited { excused: false }))
+        .map(|event| event.run_ns)
+}
+
 /// The faults of each `planned` episode that a run has begun until this time.
 pub(super) fn begun_faults(
     (steps, planned): (&[Written], &[Faults]),

@@ -11,6 +11,7 @@ use super::plan::Plan;
 use super::situations::Observations;
 use super::symptom::{Symptom, evidence_of, is_about_time, is_within, violated};
 use raftq_common::Error;
+use raftq_common::check::CheckName;
 use raftq_harness::{input, text};
 use raftq_report::cause::time_of;
 use raftq_report::headline;
@@ -109,8 +110,12 @@ impl ViolatingRun {
         let first = if is_unproven { &symptoms[0].check } else { &violated(summary).next()?.check };
         let checks: BTreeSet<&str> = symptoms.iter().map(|one| one.check.as_str()).collect();
         let alarm = summary.network.wire.iter().flat_map(|wire| &wire.alarms).next();
-        let earliest = checks.iter().filter_map(|check| Some((time_of(summary, check)?, *check)));
-        let (end, check) = earliest.min().unwrap_or((doubted_at.unwrap_or(u64::MAX), first));
+        let processes = CheckName::Processes.word();
+        let is_exit = symptoms.first()?.check == processes;
+        let exit = is_exit.then(|| blame::first_exit(run.facts())).flatten();
+        let times = checks.iter().filter_map(|check| Some((time_of(summary, check)?, *check)));
+        let earliest = times.chain(exit.map(|at| (at, processes))).min();
+        let (end, check) = earliest.unwrap_or((doubted_at.unwrap_or(u64::MAX), first));
         let evidence = evidence_of(summary, check);
         // An operation without a response may have begun many episodes earlier.
         let answered = evidence.iter().flat_map(|it| &it.lines).filter(|it| it.end.is_some());
@@ -130,6 +135,7 @@ impl ViolatingRun {
         let was_read = |name: &str| message_of(name).is_none_or(|kind| shown.kinds.contains(&kind));
         let begin_of = |episode: usize| shown.begun.get(episode).copied().unwrap_or(u64::MAX);
         let span = blamed.map_or(0..0, |it| begin_of(it)..begin_of(it + 1));
+        let span = span.start..span.end.min(exit.unwrap_or(u64::MAX));
         let facts: Vec<_> = run.facts().filter(|it| span.contains(&it.run_ns)).collect();
         moves.retain(|name| plan.pairs.is_empty() && was_read(name));
         moves.extend(begun_pairs(&plan.pairs, &facts, end));
@@ -335,6 +341,7 @@ impl Known {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use raftq_results::facts::Fact;
     use serde_json::json;
 
     fn found(check: &str, cause: &str, after: &str) -> ViolatingRun {
@@ -342,6 +349,36 @@ mod tests {
         let fields = json!({ "name": name, "checks": check, "detail": "", "seconds": 1.0 });
         let found = serde_json::from_value(fields).expect("the fields of version 1");
         ViolatingRun { cause: cause.into(), after: after.into(), ..found }
+    }
+
+    #[test]
+    fn a_panic_is_not_blamed_on_a_fault_that_came_after_it() {
+        let mut summary = crate::generated_runs::Run::default().summary();
+        let exit = json!({ "check": "processes", "verdict": "violated", "detail": "n1 exited" });
+        summary.findings = vec![serde_json::from_value(exit).expect("a finding")];
+        summary.faults_ns = (1, 9);
+        let steps = json!([{ "do": "power_failure" }, { "do": { "disk": { "error": "sync" } } }]);
+        let plan = Plan {
+            scenario: json!({ "cluster": { "adapter": "etcd" }, "steps": steps }),
+            moves: vec![Vec::new()],
+            faults: vec![BTreeSet::new()],
+            ..Plan::default()
+        };
+        let after = |excused: bool| {
+            let begun = || Fact::active(Vec::new());
+            let events =
+                [(2, "step 1", begun()), (3, "", Fact::Exited { excused }), (4, "step 2", begun())];
+            let lines = events.map(|(at, rule, fact)| {
+                json!({ "t_ns": at, "run_ns": at, "rule": rule, "what": "", "fact": fact })
+                    .to_string()
+            });
+            let run = tempfile::tempdir().expect("a directory");
+            std::fs::write(run.path().join("events.jsonl"), lines.join("\n") + "\n")
+                .expect("events");
+            let (run, shown) = (StoredRun::at(run.path()), Observations::default());
+            ViolatingRun::of(run, &summary, None, &plan, &shown, 1).expect("a violation").after
+        };
+        assert_eq!([false, true].map(after), ["power_failure", "failed_sync"]);
     }
 
     #[test]
