@@ -4,7 +4,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use raftq_common::clock::wait_for;
 use raftq_testkit::experiment::{LIMIT, RAFTQ, STEP, marked, root};
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -198,6 +198,29 @@ fn a_hunt_that_goes_on_runs_the_plans_that_had_no_result() {
     must_say(at, "hunt s.yaml --first -j1 --out h", 1, "going on after run");
     let after = unfinished();
     assert!(after.len() < before.len() && before.ends_with(&after), "{before:?} {after:?}");
+}
+
+#[test]
+fn a_hunt_that_goes_on_obeys_its_new_options() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let at = directory.path();
+    let state = || -> Value {
+        let text = fs::read_to_string(at.join("h/hunt.json")).expect("its state");
+        serde_json::from_str(&text).expect("JSON")
+    };
+    must_say(at, "hunt embedded --moves split --for 0s --out h", 2, "0 of 0 runs held");
+    let mut earlier = state();
+    let scenario = json!({ "cluster": { "adapter": "embedded" }, "load": { "workload": "set" }, "rules": [], "lasts": "1s" });
+    earlier["planned"] = json!([{ "scenario": scenario, "moves": [] }]);
+    earlier["runs"] = json!({ "held": 1 });
+    for (options, kept) in
+        [("--moves split", 1), ("--moves split --without kill", 0), ("--moves pause", 0)]
+    {
+        fs::write(at.join("h/hunt.json"), earlier.to_string()).expect("a state");
+        let command = format!("hunt embedded {options} --for 0s --out h");
+        must_say(at, &command, 2, "nothing that --moves names was tried");
+        assert_eq!(state()["planned"].as_array().map(Vec::len), Some(kept), "{options}");
+    }
 }
 
 #[test]

@@ -8,7 +8,7 @@ mod resume;
 use super::fault::{self, Fault};
 use super::finds::Known;
 use super::jobs::Jobs;
-use super::plan::Plan;
+use super::plan::{Plan, Scope};
 use super::planner::{MoveSelection, Planner, take_waiting};
 use super::runs::{Ended, Runs};
 use super::space::Space;
@@ -186,7 +186,8 @@ impl Hunt {
         }
         let mut state = State::open(&self.out, cluster)?;
         state.known = self.known.as_deref().map(Known::read).transpose()?.unwrap_or_default();
-        state.selected.clone_from(&self.choice.only);
+        let (faults, moves) = (space.faults.clone(), self.choice.only.clone());
+        state.set_scope(Scope { faults, moves, is_quick: space.is_quick });
         // The adapter may have lost a setting or a call since these runs were planned.
         state.planned.retain(|plan| plan.check_adapter().is_ok());
         let mut runs = Runs::new(&self.out, self.run_timeout)?;

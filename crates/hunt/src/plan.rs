@@ -37,6 +37,16 @@ pub(crate) struct Plan {
     pub(crate) repetitions: usize,
 }
 
+/// What the options of a hunt allow its plans to do.
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Scope {
+    pub(crate) faults: BTreeSet<Fault>,
+    /// The words of `--moves`.
+    pub(crate) moves: Vec<String>,
+    /// Whether runs have the short timeouts of the variant `quick`.
+    pub(crate) is_quick: bool,
+}
+
 impl Plan {
     /// Whether its power failures meet raftq's strict disk.
     pub(crate) fn has_strict_disk(&self) -> bool {

@@ -8,9 +8,9 @@ use super::finds::{self, Known, ViolatingRun};
 use super::loads::ELECTION_MS;
 use super::moves;
 use super::picker::Efforts;
-use super::plan::Plan;
+use super::plan::{Plan, Scope};
 use super::planner::move_goals::key_of;
-use super::planner::{History, Measured};
+use super::planner::{History, Measured, is_named};
 use super::program_files::ProgramFiles;
 use super::runs::write;
 use super::situations::{GOALS, Observations};
@@ -87,6 +87,8 @@ pub(super) struct State {
     pub(super) sources: ProgramFiles,
     /// Runs that were planned and have no result yet. A hunt that goes on makes them first.
     pub(super) planned: Vec<Plan>,
+    /// The options with which they were planned. Versions up to 4 do not have it.
+    scope: Option<Scope>,
     /// For each situation, when it was reached first, and in how many runs.
     pub(super) situations: BTreeMap<String, (f64, u64)>,
     pub(super) episodes: u64,
@@ -99,9 +101,6 @@ pub(super) struct State {
     /// The finds that do not count.
     #[serde(skip)]
     pub(super) known: Known,
-    /// The words of `--moves`.
-    #[serde(skip)]
-    pub(super) selected: Vec<String>,
     /// The kinds of messages that were seen.
     kinds: BTreeSet<String>,
     elections_ms: Vec<u64>,
@@ -178,6 +177,32 @@ impl State {
             }
         }
         Self { raftq_hunt: VERSION, ..self }
+    }
+
+    /// Goes on with these options. Runs that were planned with other options are dropped, since
+    /// they may have faults that the user no longer allows.
+    pub(super) fn set_scope(&mut self, scope: Scope) {
+        if self.scope.as_ref() != Some(&scope) {
+            self.planned.clear();
+        }
+        self.scope = Some(scope);
+    }
+
+    /// The words of `--moves`.
+    fn selected(&self) -> &[String] {
+        self.scope.as_ref().map_or_default(|scope| scope.moves.as_slice())
+    }
+
+    /// The words of `--moves` for which nothing was tried.
+    fn untried_words(&self) -> Vec<&str> {
+        let tried = self.selected().first().map_or_default(|_| self.coverage.tried_names());
+        let is_untried = |word: &&str| !tried.iter().any(|name| is_named(name, word));
+        self.selected().iter().map(String::as_str).filter(is_untried).collect()
+    }
+
+    /// Whether `--moves` was passed, and the runs have tried nothing that it names.
+    fn has_missed_selection(&self) -> bool {
+        !self.selected().is_empty() && self.untried_words().len() == self.selected().len()
     }
 
     pub(super) fn save(&self, out: &Path) -> Result<(), Error> {
@@ -366,6 +391,7 @@ impl State {
         ledger.record_many(Outcome::Violated, self.new_finds() as u64);
         ledger.record_many(Outcome::Suspect, self.has_suspicions().into());
         ledger.record_many(Outcome::Suspect, self.coverage.never_started().len() as u64);
+        ledger.record_many(Outcome::Suspect, self.has_missed_selection().into());
         ledger.requiring(self.judged() / 2 + 1).verdict().exit_code()
     }
 

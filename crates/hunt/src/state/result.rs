@@ -2,7 +2,6 @@
 
 use super::{State, TRACED, whole_line};
 use crate::finds::{self, ViolatingRun};
-use crate::planner::is_named;
 use crate::required_disk;
 use crate::runs::first_line;
 use raftq_report::headline;
@@ -76,6 +75,8 @@ impl State {
             "a known find has ended each run; hunt for longer".into()
         } else if self.judged() == 0 && self.runs.contains_key(TRACED) {
             "the runs have only traced file operations; hunt for longer".into()
+        } else if self.held() > 0 && self.has_missed_selection() {
+            "nothing that --moves names was tried; hunt for longer".into()
         } else {
             format!("{} of {} runs held; more than half have to", self.held(), self.judged())
         }
@@ -90,12 +91,8 @@ impl State {
         all.into_iter().flatten().map(|line| whole_line(&line)).collect()
     }
 
-    /// The words of `--moves` for which nothing was tried.
     fn unused_words(&self) -> Option<String> {
-        self.selected.first()?;
-        let tried = self.coverage.tried_names();
-        let is_unused = |word: &&str| !tried.iter().any(|name| is_named(name, word));
-        let unused = Vec::from_iter(self.selected.iter().map(String::as_str).filter(is_unused));
+        let unused = self.untried_words();
         (!unused.is_empty()).then(|| format!("In --moves, but not tried: {}", unused.join(", ")))
     }
 
