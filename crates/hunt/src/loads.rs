@@ -235,7 +235,7 @@ pub(super) fn slow_watchers_label() -> String {
 }
 
 /// Lets half of the watchers stop reading. Their node notices that only when the socket is full, so
-/// it gets 8 MB of events meanwhile, twice the largest send buffer of Linux.
+/// it gets about 4.5 MB of values meanwhile, more than the largest send buffer of Linux.
 pub(super) fn slow_down_watchers(scenario: &mut Value) {
     // However short the episodes are, the first slow watch is completed.
     scenario["settle"] = SLOW_WATCH_PAUSE.into();
