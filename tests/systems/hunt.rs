@@ -210,7 +210,8 @@ fn a_hunt_that_goes_on_obeys_its_new_options() {
     };
     must_say(at, "hunt embedded --moves split --for 0s --out h", 2, "0 of 0 runs held");
     let mut earlier = state();
-    let scenario = json!({ "cluster": { "adapter": "embedded" }, "load": { "workload": "set" }, "rules": [], "lasts": "1s" });
+    let (cluster, load) = (json!({ "adapter": "embedded" }), json!({ "workload": "set" }));
+    let scenario = json!({ "cluster": cluster, "load": load, "rules": [], "lasts": "1s" });
     earlier["planned"] = json!([{ "scenario": scenario, "moves": [] }]);
     earlier["runs"] = json!({ "held": 1 });
     for (options, kept) in
