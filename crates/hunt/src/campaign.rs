@@ -187,7 +187,8 @@ impl Hunt {
         let mut state = State::open(&self.out, cluster)?;
         state.known = self.known.as_deref().map(Known::read).transpose()?.unwrap_or_default();
         let (faults, moves) = (space.faults.clone(), self.choice.only.clone());
-        state.set_scope(Scope { faults, moves, is_quick: space.is_quick });
+        let (is_quick, spares_majority) = (space.is_quick, space.spares_majority);
+        state.set_scope(Scope { faults, moves, is_quick, spares_majority });
         // The adapter may have lost a setting or a call since these runs were planned.
         state.planned.retain(|plan| plan.check_adapter().is_ok());
         let mut runs = Runs::new(&self.out, self.run_timeout)?;

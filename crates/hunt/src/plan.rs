@@ -45,6 +45,8 @@ pub(crate) struct Scope {
     pub(crate) moves: Vec<String>,
     /// Whether runs have the short timeouts of the variant `quick`.
     pub(crate) is_quick: bool,
+    /// Whether only a minority of the nodes may be down at a time.
+    pub(crate) spares_majority: bool,
 }
 
 impl Plan {

@@ -87,7 +87,7 @@ pub(super) struct State {
     pub(super) sources: ProgramFiles,
     /// Runs that were planned and have no result yet. A hunt that goes on makes them first.
     pub(super) planned: Vec<Plan>,
-    /// The options with which they were planned. Versions up to 4 do not have it.
+    /// The options with which the runs in `planned` were planned. Not in versions 1 to 4.
     scope: Option<Scope>,
     /// For each situation, when it was reached first, and in how many runs.
     pub(super) situations: BTreeMap<String, (f64, u64)>,

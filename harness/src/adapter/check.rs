@@ -447,7 +447,7 @@ impl<'t> Checker<'t> {
         }
     }
 
-    /// Checks their names and their variables. A hunt would make a wrong call only after minutes.
+    /// Checks the names and the variables of `calls`. A hunt would show a typo only after minutes.
     fn calls(&mut self, tree: &Node) {
         for (name, call) in tree.get("calls").map_or_default(Node::entries) {
             if Keyword::parse(&name.text).is_none() {
