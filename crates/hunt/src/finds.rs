@@ -20,7 +20,6 @@ use raftq_results::verdict_stored::Summary;
 use raftq_scenario::Replacements;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 use std::path::Path;
 
 /// The file in which a hunt lists its finds, and the largest size of such a file.
@@ -48,9 +47,9 @@ pub(super) struct ViolatingRun {
     /// The moves of the episode that is to blame.
     #[serde(default)]
     pub(super) moves: Vec<String>,
-    /// The episodes from that one until the violation. Only the hunt that made the run knows them.
+    /// How many episodes had begun by the violation. Only the hunt that made the run knows that.
     #[serde(skip)]
-    pub(super) episodes: Range<usize>,
+    pub(super) episodes: usize,
     /// The settings that its run has chosen.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(super) settings: BTreeSet<String>,
@@ -151,8 +150,7 @@ impl ViolatingRun {
             is_unproven,
             seconds: 0.0,
             moves,
-            episodes: blamed
-                .map_or(0..0, |first| first..shown.begun.partition_point(|at| *at <= end)),
+            episodes: blamed.map_or(0, |_| shown.begun.partition_point(|at| *at <= end)),
             settings: super::settings::all_drawn(&plan.scenario),
             files: last_file_operations(facts.into_iter()),
             cause: alarm.map_or_default(|alarm| alarm.invariant.word().to_owned()),

@@ -12,7 +12,6 @@ use raftq_nemesis::cluster_host::check_offered;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
-use std::ops::Range;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Plan {
@@ -68,31 +67,19 @@ impl Plan {
         check_offered(&scenario.rehearse(Some(MOST_GENERAL))?.table, &adapter).map_err(Error::input)
     }
 
-    /// With only these episodes, which count for no goal. Steps beside rules stay as they are.
-    pub(crate) fn only(&self, episodes: Range<usize>) -> Self {
-        let whole =
-            EditableScenario::read(&self.scenario).ok().filter(EditableScenario::can_repeat);
-        let Some(whole) =
-            whole.filter(|_| episodes.end <= self.moves.len() && !episodes.is_empty())
-        else {
-            return Self { goals: Vec::new(), ..self.clone() };
-        };
-        let removed = whole.only(0..episodes.start).steps.len();
-        let kept = self.pairs.iter().filter(|pair| episodes.contains(&pair.episode));
-        let pairs = kept.cloned().map(|mut pair| {
-            pair.episode -= episodes.start;
-            pair.situation_shown_by.renumber(removed);
-            pair.fault_shown_by.renumber(removed);
-            pair
-        });
-        Self {
-            scenario: whole.only(episodes.clone()).json(),
-            moves: self.moves[episodes.clone()].to_vec(),
-            goals: Vec::new(),
-            faults: self.faults.get(episodes.clone()).unwrap_or_default().to_vec(),
-            pairs: pairs.collect(),
-            ..self.clone()
+    /// With only its first episodes, which count for no goal. Steps beside rules stay as they are.
+    pub(crate) fn first(&self, count: usize) -> Self {
+        let mut part = Self { goals: Vec::new(), ..self.clone() };
+        if let Ok(whole) = EditableScenario::read(&self.scenario)
+            && whole.can_repeat()
+            && (1..=self.moves.len()).contains(&count)
+        {
+            part.scenario = whole.only(0..count).json();
+            part.moves.truncate(count);
+            part.faults.truncate(count);
+            part.pairs.retain(|pair| pair.episode < count);
         }
+        part
     }
 
     /// Its adapter, with the variants.

@@ -21,15 +21,9 @@ pub(super) fn next_repetition(found: &[ViolatingRun], number: u64, plan: &Plan) 
     }
     let mut firsts = finds::by_bug(found).into_values().map(|all| all[0]);
     let first = firsts.find(|it| it.run() == number && it.is_strict == Some(true))?;
-    // The episode before may have prepared the bug. Without all earlier ones, a power failure
-    // would meet a first start that is not synced.
-    let is_synced = plan.scenario["cluster"]["sync_after_start"] == true;
-    let from = if is_synced { first.episodes.start.saturating_sub(1) } else { 0 };
-    let mut repetition = Plan {
-        repeats: Some(first.name.clone()),
-        repetitions: 1,
-        ..plan.only(from..first.episodes.end)
-    };
+    // Any earlier episode may have prepared the bug.
+    let mut repetition =
+        Plan { repeats: Some(first.name.clone()), repetitions: 1, ..plan.first(first.episodes) };
     repetition.scenario["cluster"]["disk"] = json!(FileSystem::Ext4Defaults);
     Some(repetition)
 }
@@ -111,6 +105,18 @@ mod tests {
         assert_eq!(repetitions(&found, 2, &plan), []);
         assert_eq!(next_repetition(&found, 2, &all[0]), None, "it has shown the bug");
         assert_eq!(repetitions(&[run(1, false)], 1, &plan), []);
+    }
+
+    #[test]
+    fn a_repetition_has_all_episodes_until_the_violation() {
+        let steps = ["n1", "n2", "n3", "n4", "n5"]
+            .map(|node| [json!("heal"), json!({ "node": node, "do": "power_failure" })]);
+        let cluster = json!({ "adapter": "etcd", "sync_after_start": true });
+        let scenario = json!({ "cluster": cluster, "steps": steps.as_flattened() });
+        let plan = Plan { scenario, moves: vec![Vec::new(); 5], ..Plan::default() };
+        let all = repetitions(&[ViolatingRun { episodes: 4, ..run(1, true) }], 1, &plan);
+        let failures = |it: &Plan| it.scenario.to_string().matches("power_failure").count();
+        assert_eq!(all.iter().map(failures).collect::<Vec<_>>(), [4; REPETITIONS]);
     }
 
     #[test]

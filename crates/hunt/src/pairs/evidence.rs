@@ -43,20 +43,6 @@ impl Evidence {
         facts.iter().filter(move |it| it.rule == self.step())
     }
 
-    /// Follows its step when so many earlier ones are removed. One without a name has its number.
-    pub(crate) fn renumber(&mut self, removed: usize) {
-        let (Self::Came(step)
-        | Self::Acted(step)
-        | Self::UnderWay(step)
-        | Self::Affected(step)
-        | Self::Traced(step)
-        | Self::Held(step, _)
-        | Self::EndedAt(step, _)) = self;
-        if let Some(number) = step.strip_prefix("step ").and_then(|it| it.parse::<usize>().ok()) {
-            *step = format!("step {}", number.saturating_sub(removed));
-        }
-    }
-
     /// When its step was taken, if at all.
     pub(crate) fn begun(&self, facts: &[TimedFact]) -> Option<u64> {
         self.events(facts).next().map(|it| match it.fact {

@@ -296,10 +296,11 @@ fn a_part_of_a_run_has_the_same_steps_for_its_pairs() {
     };
     let with_pairs = hunt.filter(|plan| !plan.pairs.is_empty());
     for plan in with_pairs.take(4) {
-        let part = plan.only(1..3);
-        assert_eq!(part.moves, plan.moves[1..3]);
+        let part = plan.first(2);
+        assert_eq!(part.moves, plan.moves[..2]);
         assert!(part.check_adapter().is_ok() && !steps_of_pairs(&part, 1).is_empty());
-        assert_eq!(steps_of_pairs(&part, 1), steps_of_pairs(&plan, 2));
+        assert_eq!(steps_of_pairs(&part, 1), steps_of_pairs(&plan, 1));
+        assert_eq!(steps_of_pairs(&part, 2), [] as [Value; 0]);
     }
 }
 
