@@ -64,13 +64,13 @@ impl<'p> Scene<'p> {
     /// Kills or stops raftq, and checks that the cluster continues in time.
     fn survive(&mut self, death: impl FnOnce()) {
         self.load.take();
-        let ((gap, silence), stall) = watched(|| {
+        let ((gap, silence), stalls) = watched(|| {
             let since = now();
             death();
             let gap = self.load.await_write(since, SOON);
             (gap, self.load.longest_silence(since, WATCHED))
         });
-        let most = GAP_MAX + stall;
+        let most = GAP_MAX + stalls.longest();
         assert!(gap <= most, "the first write succeeded after {gap:?}, not within {most:?}");
         self.gaps.push(gap);
         assert!(silence <= most, "no write succeeded for {silence:?}, more than {most:?}");

@@ -1,7 +1,7 @@
 //! Bottlenecks and slots: the rate that passes, the packets that wait or are dropped, and how
 //! packets that are delivered in bunches arrive.
 
-use crate::stall::watched;
+use crate::stall::{Stalls, watched};
 use raftq_testkit::measure::{
     FROM, Got, Moved, Sink, await_nothing_held, be_patient, count, numbers, send, transfer,
     transfers,
@@ -16,24 +16,27 @@ fn one_rule(name: &str, of: &str, what: &str) -> String {
     format!("rules:\n  - {{ name: {name}, from: n1, to: n2, {of}do: {what} }}\n")
 }
 
-/// The share of `took` in which the machine ran. A link does not make up for the rest.
-fn running(took: Duration, stall: Duration) -> f64 {
-    took.saturating_sub(stall).as_secs_f64() / took.as_secs_f64()
+/// The share of a transfer in which the machine ran. A link does not make up for the rest.
+fn running(moved: &Moved, stalls: &Stalls) -> f64 {
+    let share = stalls.running(moved.began..moved.began + moved.took).div_duration_f64(moved.took);
+    println!("the machine ran for {:.1} % of the transfer", share * 100.0);
+    assert!(share > 0.25, "no rate can be measured on a machine that mostly stands still");
+    share
 }
 
 /// Bulk data in the direction of the rule uses the full rate of the link.
 fn fills(shape: Shape, family: Family) {
     let net = Net::new(shape, 2);
     let raftq = Raftq::attach(&net, &one_rule("narrow", "", "{ rate: 100mbit }"), &["--json"]);
-    let (moved, stall) = watched(|| transfer(&net, (0, 1), family, BULK));
+    let (moved, stalls) = watched(|| transfer(&net, (0, 1), family, BULK));
     let ending = raftq.interrupt();
     moved.must_be_intact(BULK);
     ending.must_be_clean(0);
     let filled = moved.rate() / 100e6;
     let lost = ending.link("n1", "n2", "dropped");
     println!("{shape:?} {family:?}: {:.1} % are payload; {lost} dropped", filled * 100.0);
-    let least = 0.9 * running(moved.took, stall);
-    assert!((least..=1.0).contains(&filled), "{filled} of it, stall {stall:?}\n{ending}");
+    let least = 0.9 * running(&moved, &stalls);
+    assert!((least..=1.0).contains(&filled), "{filled} of it, not {least}\n{ending}");
     assert!(ending.of_rule("narrow", "acted") >= (BULK / 1_460) as u64, "{ending}");
     assert!(ending.of_rule("narrow", "matched") >= ending.of_rule("narrow", "acted"), "{ending}");
 }
@@ -54,7 +57,7 @@ fn bulk_fills_a_bottleneck_with_little_room_too() {
         let what = "{ rate: { bits: 4mbit, limit: 30ms } }";
         let raftq = Raftq::attach(&net, &one_rule("narrow", "", what), &["--json"]);
         let len = 1 << 20;
-        let (moved, stall) = watched(|| transfer(&net, (0, 1), Family::V4, len));
+        let (moved, stalls) = watched(|| transfer(&net, (0, 1), Family::V4, len));
         let ending = raftq.interrupt();
         moved.must_be_intact(len);
         ending.must_be_clean(0);
@@ -66,44 +69,44 @@ fn bulk_fills_a_bottleneck_with_little_room_too() {
         );
         assert!(again >= lost && lost > 0, "{again} sent again, {lost} dropped\n{ending}");
         // A retransmission timeout costs TCP 0.2 s of about 2 s, and there may be two of them.
-        let least = 0.75 * running(moved.took, stall);
-        assert!((least..=1.0).contains(&filled), "{filled} of it, stall {stall:?}\n{ending}");
+        let least = 0.75 * running(&moved, &stalls);
+        assert!((least..=1.0).contains(&filled), "{filled} of it, not {least}\n{ending}");
     }
 }
 
-/// Transfers data on two connections at the same time, from n1 to n2. Also returns the longest
-/// stall of the machine.
-fn two(per: &str) -> (Vec<Moved>, Duration) {
+/// Transfers data on two connections at the same time, from n1 to n2. Also returns the stalls
+/// of the machine.
+fn two(per: &str) -> (Vec<Moved>, Stalls) {
     let net = Net::new(Shape::Namespaces, 2);
     let what = format!("{{ rate: {{ bits: 40mbit, per: {per} }} }}");
     let raftq = Raftq::attach(&net, &one_rule("narrow", "", &what), &["--json"]);
     let len = BULK / 4;
-    let (both, stall) = watched(|| transfers(&net, (0, 1), Family::V4, len, 2));
+    let (both, stalls) = watched(|| transfers(&net, (0, 1), Family::V4, len, 2));
     let ending = raftq.interrupt();
     for moved in &both {
         moved.must_be_intact(len);
     }
     ending.must_be_clean(0);
     assert!(ending.of_rule("narrow", "acted") >= (2 * len / 1_460) as u64, "{ending}");
-    (both, stall)
+    (both, stalls)
 }
 
 #[test]
 fn each_flow_has_a_bottleneck_of_its_own_or_all_share_one() {
-    let (own, stall) = two("flow");
+    let (own, stalls) = two("flow");
     for moved in &own {
-        let (share, least) = (moved.rate() / 40e6, 0.9 * running(moved.took, stall));
+        let (share, least) = (moved.rate() / 40e6, 0.9 * running(moved, &stalls));
         println!("per flow: {share:.3} of 40 Mbit/s");
-        assert!((least..=1.0).contains(&share), "{share}, stall {stall:?}");
+        assert!((least..=1.0).contains(&share), "{share}, not {least}");
     }
-    let (shared, stall) = two("link");
+    let (shared, stalls) = two("link");
     // Both start together, and until the slower one has ended all data passes the same bottleneck.
-    let longest = shared.iter().map(|moved| moved.took).max().expect("two");
+    let slower = shared.iter().max_by_key(|moved| moved.took).expect("two");
     let all: usize = shared.iter().map(|moved| moved.bytes.len()).sum();
-    let share = all as f64 * 8.0 / longest.as_secs_f64() / 40e6;
+    let share = all as f64 * 8.0 / slower.took.as_secs_f64() / 40e6;
     println!("per link: {share:.3} of 40 Mbit/s in all");
-    let least = 0.9 * running(longest, stall);
-    assert!((least..=1.05).contains(&share), "{share}, stall {stall:?}");
+    let least = 0.9 * running(slower, &stalls);
+    assert!((least..=1.05).contains(&share), "{share}, not {least}");
 }
 
 /// Sends datagrams of 1,000 bytes, including headers, at once through 1 Mbit/s: 8 ms each.
@@ -207,8 +210,9 @@ fn bunches(got: &[Got], silence: Duration) -> Vec<(Duration, usize)> {
 #[test]
 fn a_slot_delivers_in_bunches() {
     for shape in [Shape::Namespaces, Shape::Bridge] {
-        let (got, sent) = slotted("{ slot: 60ms }", shape, 900);
-        let all = bunches(&got, Duration::from_millis(25));
+        let ((got, sent), stalls) = watched(|| slotted("{ slot: 60ms }", shape, 900));
+        let silence = Duration::from_millis(25);
+        let all = bunches(&got, silence);
         println!(
             "{shape:?}: {} bunches of {:?}",
             all.len(),
@@ -218,13 +222,19 @@ fn a_slot_delivers_in_bunches() {
         // millisecond after the slot before. There are no slots while the sender stands still.
         let gaps = sent.windows(2).map(|pair| pair[1].saturating_sub(pair[0]).as_secs_f64());
         let span: f64 = gaps.map(|gap| (gap / 0.061).min(1.0)).sum();
-        assert!((all.len() as f64 - span).abs() <= 3.0, "{} bunches in {span} slots", all.len());
+        // A stall of the receiver can split a bunch, or join two.
+        let error_max = (3 + stalls.count_longer_than(silence)) as f64;
+        assert!(
+            (all.len() as f64 - span).abs() <= error_max,
+            "{} bunches in {span} slots",
+            all.len()
+        );
         let first = &got[0];
         assert!(first.at.saturating_sub(sent[0]) >= Duration::from_millis(60));
         // No datagram arrives more than one slot after it was sent, except for delays of the
         // machine.
         let late = got.iter().filter(|got| {
-            got.at.saturating_sub(sent[got.number as usize]) > Duration::from_millis(75)
+            stalls.running(sent[got.number as usize]..got.at) > Duration::from_millis(75)
         });
         assert!(late.count() <= 90, "more than a tenth are later than their slot");
     }
@@ -257,15 +267,15 @@ fn bulk_in_slots_keeps_its_order_and_its_rate() {
         let rules = one_rule("slots", "", "{ slot: { every: 10ms, packets: 20 } }");
         let raftq = Raftq::attach(&net, &rules, &["--json"]);
         let len = BULK / 8;
-        let (moved, stall) = watched(|| transfer(&net, (0, 1), Family::V4, len));
+        let (moved, stalls) = watched(|| transfer(&net, (0, 1), Family::V4, len));
         let ending = raftq.interrupt();
         moved.must_be_intact(len);
         ending.must_be_clean(0);
         // Segments of 1,448 bytes each.
         let filled = moved.rate() / (20.0 * 1_448.0 * 8.0 / 0.010);
         println!("{shape:?}: {:.1} % of what slots take", filled * 100.0);
-        let least = 0.8 * running(moved.took, stall);
-        assert!((least..=1.02).contains(&filled), "{filled}, stall {stall:?}\n{ending}");
+        let least = 0.8 * running(&moved, &stalls);
+        assert!((least..=1.02).contains(&filled), "{filled}, not {least}\n{ending}");
         assert_eq!(count(&net, 0, "TcpRetransSegs"), 0, "{ending}");
         assert_eq!(count(&net, 1, "TcpExtTCPOFOQueue"), 0, "{ending}");
         assert!(ending.of_rule("slots", "acted") >= (len / 1_460) as u64, "{ending}");

@@ -123,6 +123,8 @@ pub fn pattern(len: usize) -> Vec<u8> {
 pub struct Moved {
     sent: Vec<u8>,
     pub bytes: Vec<u8>,
+    /// When its first bytes came.
+    pub began: Duration,
     /// The time from its first bytes to its last ones.
     pub took: Duration,
     /// The number of bytes received after the first ones.
@@ -210,7 +212,7 @@ pub fn receive(stream: &mut TcpStream, len: usize) -> Moved {
     let (first, last, early) = span.expect("something came");
     let meanwhile = bytes.len() - early;
     let took = last.saturating_sub(first);
-    Moved { sent: Vec::new(), bytes, took, meanwhile, min_rtt: Duration::ZERO }
+    Moved { sent: Vec::new(), bytes, began: first, took, meanwhile, min_rtt: Duration::ZERO }
 }
 
 /// The round trip time that TCP itself measured on the socket with this address.
