@@ -93,6 +93,16 @@ pub(super) fn first_exit(mut facts: impl Iterator<Item = TimedFact>) -> Option<u
         .map(|event| event.run_ns)
 }
 
+/// The events of the steps that have begun before this time. A hold reports its file operations
+/// only at its end, which may be after the exit that it has caused.
+pub(super) fn of_steps_before(facts: impl Iterator<Item = TimedFact>, at: u64) -> Vec<TimedFact> {
+    let mut facts = Vec::from_iter(facts);
+    let earlier = facts.iter().filter(|it| it.run_ns < at);
+    let begun: BTreeSet<String> = earlier.map(|it| it.rule.clone()).collect();
+    facts.retain(|it| begun.contains(&it.rule));
+    facts
+}
+
 /// The faults of each `planned` episode that a run has begun until this time.
 pub(super) fn begun_faults(
     (steps, planned): (&[Written], &[Faults]),

@@ -134,8 +134,8 @@ impl ViolatingRun {
         let was_read = |name: &str| message_of(name).is_none_or(|kind| shown.kinds.contains(&kind));
         let begin_of = |episode: usize| shown.begun.get(episode).copied().unwrap_or(u64::MAX);
         let span = blamed.map_or(0..0, |it| begin_of(it)..begin_of(it + 1));
-        let span = span.start..span.end.min(exit.unwrap_or(u64::MAX));
-        let facts: Vec<_> = run.facts().filter(|it| span.contains(&it.run_ns)).collect();
+        let facts = run.facts().filter(|it| span.contains(&it.run_ns));
+        let facts = blame::of_steps_before(facts, exit.unwrap_or(u64::MAX));
         moves.retain(|name| plan.pairs.is_empty() && was_read(name));
         moves.extend(begun_pairs(&plan.pairs, &facts, end));
         let brief = |it: Symptom| (it.name, it.detail.lines().next().unwrap_or_default().into());
@@ -339,8 +339,9 @@ impl Known {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use raftq_results::facts::Fact;
-    use serde_json::json;
+    use raftq_common::disk_report::DiskReport;
+    use raftq_results::facts::{FORMAT, Fact};
+    use serde_json::{Value, json};
 
     fn found(check: &str, cause: &str, after: &str) -> ViolatingRun {
         let name = format!("7-{check}");
@@ -349,34 +350,59 @@ mod tests {
         ViolatingRun { cause: cause.into(), after: after.into(), ..found }
     }
 
-    #[test]
-    fn a_panic_is_not_blamed_on_a_fault_that_came_after_it() {
+    /// A run in which n1 has exited, with one episode of these steps.
+    fn exited(steps: &Value, events: &[(u64, &str, Fact)]) -> ViolatingRun {
         let mut summary = crate::generated_runs::Run::default().summary();
         let exit = json!({ "check": "processes", "verdict": "violated", "detail": "n1 exited" });
         summary.findings = vec![serde_json::from_value(exit).expect("a finding")];
         summary.faults_ns = (1, 9);
-        let steps = json!([{ "do": "power_failure" }, { "do": { "disk": { "error": "sync" } } }]);
         let plan = Plan {
             scenario: json!({ "cluster": { "adapter": "etcd" }, "steps": steps }),
             moves: vec![Vec::new()],
             faults: vec![BTreeSet::new()],
             ..Plan::default()
         };
+        let line = |(at, rule, fact): &(u64, &str, Fact)| {
+            json!({ "t_ns": at, "run_ns": at, "rule": rule, "what": "", "fact": fact }).to_string()
+                + "\n"
+        };
+        let run = tempfile::tempdir().expect("a directory");
+        let first = json!({ "is": "run", "started": "", "raftq": "", "format": FORMAT });
+        let first = (0, "run", serde_json::from_value(first).expect("a fact"));
+        let text: String = std::iter::once(&first).chain(events).map(line).collect();
+        std::fs::write(run.path().join("events.jsonl"), text).expect("events");
+        let mut shown = Observations::default();
+        shown.begun.push(1);
+        ViolatingRun::of(StoredRun::at(run.path()), &summary, None, &plan, &shown, 1)
+            .expect("a violation")
+    }
+
+    #[test]
+    fn a_panic_is_not_blamed_on_a_fault_that_came_after_it() {
+        let steps = json!([{ "do": "power_failure" }, { "do": { "disk": { "error": "sync" } } }]);
         let after = |excused: bool| {
             let begun = || Fact::active(Vec::new());
-            let events =
-                [(2, "step 1", begun()), (3, "", Fact::Exited { excused }), (4, "step 2", begun())];
-            let lines = events.map(|(at, rule, fact)| {
-                json!({ "t_ns": at, "run_ns": at, "rule": rule, "what": "", "fact": fact })
-                    .to_string()
-            });
-            let run = tempfile::tempdir().expect("a directory");
-            std::fs::write(run.path().join("events.jsonl"), lines.join("\n") + "\n")
-                .expect("events");
-            let (run, shown) = (StoredRun::at(run.path()), Observations::default());
-            ViolatingRun::of(run, &summary, None, &plan, &shown, 1).expect("a violation").after
+            let exit = Fact::Exited { excused };
+            exited(&steps, &[(2, "step 1", begun()), (3, "", exit), (4, "step 2", begun())]).after
         };
         assert_eq!([false, true].map(after), ["power_failure", "failed_sync"]);
+    }
+
+    #[test]
+    fn a_panic_has_the_file_operations_of_a_hold_that_outlasts_it() {
+        let ended = |last: &str| {
+            let disk = Some(DiskReport::Held { at: None, last: last.into(), ended: Vec::new() });
+            Fact::Done { action: "disk".into(), undo: true, failed: false, missed: false, disk }
+        };
+        let events = [
+            (2, "step 1", Fact::active(Vec::new())),
+            (3, "", Fact::Exited { excused: false }),
+            (4, "step 2", Fact::active(Vec::new())),
+            (5, "step 1", ended("rename log")),
+            (6, "step 2", ended("sync snapshot")),
+        ];
+        let files = exited(&json!([{ "do": "kill" }, { "do": "kill" }]), &events).files;
+        assert!(matches!(&files[..], [line] if line.ends_with("rename log")), "{files:?}");
     }
 
     #[test]

@@ -110,7 +110,7 @@ mod tests {
     #[test]
     fn a_repetition_has_all_episodes_until_the_violation() {
         let steps = ["n1", "n2", "n3", "n4", "n5"]
-            .map(|node| [json!("heal"), json!({ "node": node, "do": "power_failure" })]);
+            .map(|node| [json!({ "node": node, "do": "power_failure" }), json!("heal")]);
         let cluster = json!({ "adapter": "etcd", "sync_after_start": true });
         let scenario = json!({ "cluster": cluster, "steps": steps.as_flattened() });
         let plan = Plan { scenario, moves: vec![Vec::new(); 5], ..Plan::default() };
