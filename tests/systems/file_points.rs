@@ -1,8 +1,14 @@
 //! Rules and steps end a node at one file operation.
 
-use crate::hunt::must_say;
+use crate::hunt::{must_say, raftq};
 use crate::retest::{START, edit, project};
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use raftq_common::clock::wait_for;
+use serde_json::Value;
 use std::fs;
+use std::process::Stdio;
+use std::time::Duration;
 
 const HOLD: &str =
     "node: n1, do: { disk: { hold: { before: rename, files: snapshot, count: 2 } } }";
@@ -73,9 +79,20 @@ fn a_hunt_learns_the_file_operations_and_finds_a_bug_between_two() {
     let at = directory.path();
     let check = "    assert not __import__('glob').glob(args.data + '/*.new'), 'leftover'";
     edit(&at.join("server.py"), START, &format!("{check}\n{START}"));
-    let hunt = "hunt ./adapter.yaml:described --moves operation --first --seed 1 -j2 --out h \
+    let hunt = "hunt ./adapter.yaml:described --moves operation --seed 1 -j2 --out h \
                 --without power_failure,failed_sync,cut,compact,replace,learner,transfer";
-    must_say(at, hunt, 1, "was held at the last of: ");
+    let hunt = raftq(at, hunt).stdout(Stdio::piped()).spawn().expect("raftq runs");
+    // On a slow host, a kill that is not aimed may come between the two operations first.
+    let aimed = || {
+        let state: Value = serde_json::from_slice(&fs::read(at.join("h/hunt.json")).ok()?).ok()?;
+        state["found"].as_array()?.iter().position(|found| found["files"].is_array())
+    };
+    let place = wait_for("a find", Duration::from_secs(300), Duration::from_millis(200), aimed);
+    kill(Pid::from_raw(hunt.id().cast_signed()), Signal::SIGINT).expect("it runs");
+    let ended = hunt.wait_with_output().expect("it ends");
+    let said = String::from_utf8_lossy(&ended.stdout);
+    assert!(place.is_ok() && ended.status.code() == Some(1), "{}: {said}", ended.status);
+    assert_eq!(said.contains("was held at the last of: "), place.ok() == Some(0), "{said}");
     let page = fs::read_to_string(at.join("h/hunt.html")).expect("a page");
     for part in ["leftover", "before rename of", "title=\"violated\"", "left out, or not"] {
         assert!(page.contains(part), "{part} is not in {page}");

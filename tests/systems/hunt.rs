@@ -21,7 +21,7 @@ lasts: 4s
 settle: 100ms
 ";
 
-fn raftq(directory: &Path, args: &str) -> Command {
+pub(crate) fn raftq(directory: &Path, args: &str) -> Command {
     let mut command = Command::new(RAFTQ);
     command.args(args.split(' ')).current_dir(directory).env(MARK, directory);
     command
