@@ -1,5 +1,5 @@
-//! Which disk a find needs. One of the strict disk is repeated on a default ext4, and the result
-//! says that it needs more only after it has held there.
+//! Which disk a find needs. One of the strict disk is repeated on a default ext4. A few runs that
+//! hold there do not prove that it needs more, so the result only counts them.
 
 use crate::finds::{self, ViolatingRun};
 use crate::plan::Plan;
@@ -61,8 +61,8 @@ pub(super) fn text(all: &[&ViolatingRun]) -> Option<String> {
         "it appears on ext4 with its default options".into()
     } else if held >= REPETITIONS {
         format!(
-            "it seems to need what only POSIX allows: seen on the strict disk, and in 0 of {held} \
-             repetitions on a default ext4"
+            "seen on the strict disk, and in 0 of {held} repetitions on a default ext4; a rare bug \
+             may still occur there"
         )
     } else {
         let seen = if is_strict { "the strict disk" } else { "the disk of its scenario" };
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bug_needs_the_strict_disk_only_if_all_its_repetitions_have_held() {
+    fn the_result_advises_ext4_until_all_repetitions_have_held() {
         let (mut found, plan) =
             ([run(1, true)], Plan { scenario: json!({ "cluster": {} }), ..Plan::default() });
         let said = |all: &[&ViolatingRun]| text(all).expect("the power has failed");
