@@ -40,7 +40,8 @@ need.etcd-mutants := bench-etcd-mutants bench-drawn
 need.stock := test-stock
 need.stores := test-stores
 ALL_FINDS := finds test-busy bench-hunt bench-real
-need.go := $(ALL_FINDS) test-healthy bench-systems finds-newest find-etcd-first-start find-etcd-streams find-hashicorp-vote
+need.go := $(ALL_FINDS) test-healthy bench-systems finds-newest find-etcd-defrag find-etcd-first-start \
+	find-etcd-streams find-hashicorp-vote
 need.java := $(ALL_FINDS) test-healthy bench-systems bench-pairs $(need.labs) $(addprefix find-,$(filter kafka-% ratis-% sofajraft-%,$(FINDS)))
 
 goals = $(filter $1,$(MAKECMDGOALS))

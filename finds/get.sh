@@ -8,7 +8,7 @@ get() { plan_get "$1" || as_user "$(tools/target-dir.sh)/release/raftq" get "$1"
 for name; do
     case $name in
     etcd-20418) adapters/etcd/setup.sh 3.5.16 && adapters/etcd/setup.sh sid ;;
-    etcd-first-start | etcd-streams) get etcd:v3.7 ;;
+    etcd-defrag | etcd-first-start | etcd-streams) get etcd:v3.7 ;;
     hashicorp-vote) get hashicorp:v1.7 ;;
     sofajraft-vote) get sofajraft:v1.4.0 && get sofajraft ;;
     etcd-*)
