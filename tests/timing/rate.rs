@@ -20,7 +20,7 @@ fn one_rule(name: &str, of: &str, what: &str) -> String {
 fn running(moved: &Moved, stalls: &Stalls) -> f64 {
     let share = stalls.running(moved.began..moved.began + moved.took).div_duration_f64(moved.took);
     println!("the machine ran for {:.1} % of the transfer", share * 100.0);
-    assert!(share > 0.25, "no rate can be measured on a machine that mostly stands still");
+    assert!(share > 0.5, "no rate can be measured on a machine that mostly stands still");
     share
 }
 
@@ -36,7 +36,7 @@ fn fills(shape: Shape, family: Family) {
     let lost = ending.link("n1", "n2", "dropped");
     println!("{shape:?} {family:?}: {:.1} % are payload; {lost} dropped", filled * 100.0);
     let least = 0.9 * running(&moved, &stalls);
-    assert!((least..=1.0).contains(&filled), "{filled} of it, not {least}\n{ending}");
+    assert!((least..=1.0).contains(&filled), "{filled} of it, minimum {least}\n{ending}");
     assert!(ending.of_rule("narrow", "acted") >= (BULK / 1_460) as u64, "{ending}");
     assert!(ending.of_rule("narrow", "matched") >= ending.of_rule("narrow", "acted"), "{ending}");
 }
@@ -70,7 +70,7 @@ fn bulk_fills_a_bottleneck_with_little_room_too() {
         assert!(again >= lost && lost > 0, "{again} sent again, {lost} dropped\n{ending}");
         // A retransmission timeout costs TCP 0.2 s of about 2 s, and there may be two of them.
         let least = 0.75 * running(&moved, &stalls);
-        assert!((least..=1.0).contains(&filled), "{filled} of it, not {least}\n{ending}");
+        assert!((least..=1.0).contains(&filled), "{filled} of it, minimum {least}\n{ending}");
     }
 }
 
@@ -97,7 +97,7 @@ fn each_flow_has_a_bottleneck_of_its_own_or_all_share_one() {
     for moved in &own {
         let (share, least) = (moved.rate() / 40e6, 0.9 * running(moved, &stalls));
         println!("per flow: {share:.3} of 40 Mbit/s");
-        assert!((least..=1.0).contains(&share), "{share}, not {least}");
+        assert!((least..=1.0).contains(&share), "{share}, minimum {least}");
     }
     let (shared, stalls) = two("link");
     // Both start together, and until the slower one has ended all data passes the same bottleneck.
@@ -106,7 +106,7 @@ fn each_flow_has_a_bottleneck_of_its_own_or_all_share_one() {
     let share = all as f64 * 8.0 / slower.took.as_secs_f64() / 40e6;
     println!("per link: {share:.3} of 40 Mbit/s in all");
     let least = 0.9 * running(slower, &stalls);
-    assert!((least..=1.05).contains(&share), "{share}, not {least}");
+    assert!((least..=1.05).contains(&share), "{share}, minimum {least}");
 }
 
 /// Sends datagrams of 1,000 bytes, including headers, at once through 1 Mbit/s: 8 ms each.
@@ -211,8 +211,7 @@ fn bunches(got: &[Got], silence: Duration) -> Vec<(Duration, usize)> {
 fn a_slot_delivers_in_bunches() {
     for shape in [Shape::Namespaces, Shape::Bridge] {
         let ((got, sent), stalls) = watched(|| slotted("{ slot: 60ms }", shape, 900));
-        let silence = Duration::from_millis(25);
-        let all = bunches(&got, silence);
+        let all = bunches(&got, Duration::from_millis(25));
         println!(
             "{shape:?}: {} bunches of {:?}",
             all.len(),
@@ -222,13 +221,7 @@ fn a_slot_delivers_in_bunches() {
         // millisecond after the slot before. There are no slots while the sender stands still.
         let gaps = sent.windows(2).map(|pair| pair[1].saturating_sub(pair[0]).as_secs_f64());
         let span: f64 = gaps.map(|gap| (gap / 0.061).min(1.0)).sum();
-        // A stall of the receiver can split a bunch, or join two.
-        let error_max = (3 + stalls.count_longer_than(silence)) as f64;
-        assert!(
-            (all.len() as f64 - span).abs() <= error_max,
-            "{} bunches in {span} slots",
-            all.len()
-        );
+        assert!((all.len() as f64 - span).abs() <= 3.0, "{} bunches in {span} slots", all.len());
         let first = &got[0];
         assert!(first.at.saturating_sub(sent[0]) >= Duration::from_millis(60));
         // No datagram arrives more than one slot after it was sent, except for delays of the
@@ -275,7 +268,7 @@ fn bulk_in_slots_keeps_its_order_and_its_rate() {
         let filled = moved.rate() / (20.0 * 1_448.0 * 8.0 / 0.010);
         println!("{shape:?}: {:.1} % of what slots take", filled * 100.0);
         let least = 0.8 * running(&moved, &stalls);
-        assert!((least..=1.02).contains(&filled), "{filled}, not {least}\n{ending}");
+        assert!((least..=1.02).contains(&filled), "{filled}, minimum {least}\n{ending}");
         assert_eq!(count(&net, 0, "TcpRetransSegs"), 0, "{ending}");
         assert_eq!(count(&net, 1, "TcpExtTCPOFOQueue"), 0, "{ending}");
         assert!(ending.of_rule("slots", "acted") >= (len / 1_460) as u64, "{ending}");

@@ -34,10 +34,6 @@ impl Stalls {
         self.0.iter().map(|it| it.end.saturating_sub(it.start)).max().unwrap_or_default()
     }
 
-    pub(crate) fn count_longer_than(&self, limit: Duration) -> usize {
-        self.0.iter().filter(|it| it.end > it.start + limit).count()
-    }
-
     /// The part of `span` in which the machine ran.
     pub(crate) fn running(&self, Range { start, end }: Range<Duration>) -> Duration {
         let stalled = self.0.iter().map(|it| it.end.min(end).saturating_sub(it.start.max(start)));
