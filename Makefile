@@ -42,7 +42,8 @@ need.stores := test-stores
 ALL_FINDS := finds test-busy bench-hunt bench-real
 need.go := $(ALL_FINDS) test-healthy bench-systems finds-newest find-etcd-defrag find-etcd-first-start \
 	find-etcd-streams find-hashicorp-vote
-need.java := $(ALL_FINDS) test-healthy bench-systems bench-pairs $(need.labs) $(addprefix find-,$(filter kafka-% ratis-% sofajraft-%,$(FINDS)))
+need.java := $(ALL_FINDS) test-healthy bench-systems bench-pairs bench-drawn $(need.labs) \
+	$(addprefix find-,$(filter kafka-% ratis-% sofajraft-%,$(FINDS)))
 
 goals = $(filter $1,$(MAKECMDGOALS))
 NEEDED := $(foreach group,$(GROUPS),$(if $(call goals,$(need.$(group))),$(group))) \
@@ -130,7 +131,7 @@ help-all: help
 	@echo 'make bench-etcd-mutants  the same for mutants of etcd'
 	@echo 'make bench-real       hunts for ten bugs of unmodified releases (LIMIT=seconds BUGS=names)'
 	@echo 'make bench-systems    ten minutes in each shipped system: file points, finds (LIMIT=seconds ADAPTERS=names)'
-	@echo 'make bench-drawn      a mutant for each thing that a run draws, against an earlier binary (BASELINE=path, LIMIT)'
+	@echo 'make bench-drawn      a bug for each thing that a run draws, against an earlier binary (BASELINE=path, LIMIT)'
 	@echo 'make bench-pairs      the pairs that hunts reach, against an earlier binary (BASELINE=path, and the same)'
 	@echo 'make bench-shrink     how well raftq shrink reduces five of them (BUGS=names)'
 	@echo 'make bench-fixes      ten of them from the hunt to the proof of their fix (SEED=n BUGS=names)'
@@ -362,6 +363,7 @@ bench-pairs: build
 
 bench-drawn: build-raftq
 	@bench/mutants/build.sh && bench/mutants/etcd/build.sh
+	@tools/run.sh user $(TARGET)/release/raftq get sofajraft:v1.4.0
 	@tools/run.sh root bench/hunt_drawn.py --raftq $(TARGET)/release/raftq --baseline '$(BASELINE)' \
 		--out $(TARGET)/hunt-drawn/$$(date +%Y%m%dT%H%M%S) --for $(or $(LIMIT),1200)
 
