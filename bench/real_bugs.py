@@ -2,12 +2,11 @@
 """Hunts for the bugs of real-bugs.tsv in unmodified releases, from the adapter alone.
 
 A violation that matches both regular expressions of a bug is a candidate: its report decides. Each
-release gets one hunt, which goes on until all its bugs have a candidate.
+release gets one hunt of the whole time, since a candidate may be another bug.
 """
 
 import json
 import re
-from functools import partial
 from pathlib import Path
 
 from hunt_bugs import read_table
@@ -24,15 +23,9 @@ def main() -> None:
         parser.error(f"not in real-bugs.tsv: {', '.join(sorted(unknown))}")
     print("| bug | candidates |\n| --- | --- |", flush=True)
     for name in args.bugs:
-        adapter = BUGS[name]["adapter"]
-        own = [it for it in args.bugs if BUGS[it]["adapter"] == adapter]
-        out = hunt(adapter, args, partial(has_all, own))
+        out = hunt(BUGS[name]["adapter"], args)
         found = [f"{out / run} after {at:.0f} s" for run, at in candidates(name, state(out))]
         print(f"| {name} | {', '.join(found) or 'none'} |", flush=True)
-
-
-def has_all(names: list[str], saved: State) -> bool:
-    return all(candidates(name, saved) for name in names)
 
 
 def candidates(name: str, saved: State) -> list[tuple[str, float]]:
