@@ -1,6 +1,7 @@
 //! `raftq adapter check`: starts a cluster, tries each request, and says what that allows.
 
 use super::failed;
+use super::program::ProgramArg;
 use raftq_common::Error;
 use raftq_common::clock::interrupted;
 use raftq_common::text::on_terminal;
@@ -34,11 +35,13 @@ pub(super) enum AdapterCommand {
         /// The adapter: a file or a name, with variants as in etcd:serializable
         #[arg(value_name = "ADAPTER")]
         adapter: String,
+        #[command(flatten)]
+        binary: ProgramArg,
     },
 }
 
-pub(super) fn run(AdapterCommand::Check { adapter }: &AdapterCommand) -> ExitCode {
-    match check(adapter) {
+pub(super) fn run(AdapterCommand::Check { adapter, binary }: &AdapterCommand) -> ExitCode {
+    match check(adapter, binary.program.as_deref()) {
         Ok(_) if interrupted() => {
             status::put("raftq: interrupted; the nodes are stopped\n");
             ExitCode::from(INTERRUPTED)
@@ -54,8 +57,9 @@ fn line(word: &str, text: &str) {
 }
 
 /// Returns whether everything works.
-fn check(name: &str) -> Result<bool, Error> {
+fn check(name: &str, program: Option<&str>) -> Result<bool, Error> {
     let adapter = Adapter::load(name).map_err(|e| Error::input(e.to_string()))?;
+    let adapter = adapter.with_program(program)?;
     rootless::enter()?;
     let signals = Signals::block();
     let signals = signals.map_err(|e| Error::new(format!("cannot set up signal handling: {e}")))?;
@@ -113,7 +117,7 @@ fn check(name: &str) -> Result<bool, Error> {
     if !works.contains("compact") && adapter.variants().all(|it| it != SMALL_LOG) {
         missing.push("snapshots (`compact`, or a variant `small-log`)".into());
     } else if is_right {
-        try_snapshot(name, &directory.join("snapshot"));
+        try_snapshot(name, program, &directory.join("snapshot"));
     }
     missing.extend(adapter.protocol().is_none().then(|| "protocol (a hunt finds it)".to_owned()));
     line("missing", &if missing.is_empty() { "nothing".into() } else { missing.join("; ") });
@@ -121,10 +125,10 @@ fn check(name: &str) -> Result<bool, Error> {
     Ok(is_right)
 }
 
-fn try_snapshot(adapter: &str, out: &Path) {
+fn try_snapshot(adapter: &str, program: Option<&str>, out: &Path) {
     let advice = "let `compact` or the variant `small-log` keep fewer entries, and see whether \
                   `protocol` describes the message";
-    match snapshot_check::run(adapter, out) {
+    match snapshot_check::run(adapter, program, out) {
         Ok(Some(Seen::File(file))) => {
             line("works", &format!("a node takes a snapshot ({file}), but no message showed one"));
         }

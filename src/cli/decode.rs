@@ -72,6 +72,9 @@ fn protocol(what: &str) -> Result<Protocol, Error> {
         Err(why) if !what.contains(['.', '/']) => {
             Err(Error::input_with_hint(why, "or name a file"))
         }
-        Err(_) => Ok(rules::protocol_in(Path::new(what))?),
+        // An adapter may have the protocol of one that it extends.
+        Err(_) => rules::protocol_in(Path::new(what)).or_else(|report| {
+            Adapter::load(what).ok().and_then(|it| it.protocol()).ok_or_else(|| report.into())
+        }),
     }
 }

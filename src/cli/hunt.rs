@@ -1,6 +1,7 @@
 //! `raftq hunt`, `raftq shrink` and `raftq retest`.
 
 use super::fleet::FleetArgs;
+use super::program::ProgramArg;
 use super::running::RunningArgs;
 use clap::builder::PossibleValuesParser;
 use raftq_common::Error;
@@ -18,11 +19,13 @@ use std::process::ExitCode;
 
 /// Arguments of `raftq hunt`.
 #[derive(Clone, Debug, clap::Args)]
-#[command(mut_group("running", |group| group.conflicts_with("node_args")))]
+#[command(mut_group("running", |group| group.conflicts_with_all(["node_args", "program"])))]
 pub(super) struct HuntArgs {
     /// An adapter, such as etcd; or a scenario file, whose cluster, clients and checks are kept
     #[arg(value_name = "SCENARIO|ADAPTER")]
     target: String,
+    #[command(flatten)]
+    binary: ProgramArg,
     /// Additional argument for every node, such as --bug=stale-reads (repeatable)
     #[arg(long = "node-arg", value_name = "ARG", allow_hyphen_values = true)]
     node_args: Vec<String>,
@@ -66,6 +69,8 @@ pub(super) struct HuntArgs {
 pub(super) struct ShrinkArgs {
     /// The directory of a run with a violation
     run: PathBuf,
+    #[command(flatten)]
+    binary: ProgramArg,
     /// The invariant or check that has to stay violated [default: that in the name of the find]
     #[arg(long, value_name = "NAME")]
     check: Option<String>,
@@ -90,6 +95,8 @@ pub(super) struct RetestArgs {
     /// Use this adapter instead of that of each find
     #[arg(long, value_name = "NAME")]
     adapter: Option<String>,
+    #[command(flatten)]
+    binary: ProgramArg,
     /// Make N runs of each find, to measure its rate; stretched runs follow if they show a fix
     /// [default: until it is decided]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=1000))]
@@ -126,7 +133,9 @@ pub(super) fn hunt(args: HuntArgs) -> ExitCode {
         );
     }
     let named = options.iter().filter(|word| word.contains('=')).chain(&args.node_args);
-    let name = format!("hunt {file} {}", named.cloned().collect::<Vec<_>>().join(" "));
+    let named = named.cloned().collect::<Vec<_>>().join(" ");
+    let program = args.binary.program.as_deref().map_or_default(from_here);
+    let name = format!("hunt {file} {program} {named}");
     let words: Vec<&str> =
         name.split(|c: char| !c.is_alphanumeric()).filter(|it| !it.is_empty()).take(12).collect();
     // With a running cluster, `--fleet` is passed on to each run instead of spreading the runs.
@@ -134,6 +143,7 @@ pub(super) fn hunt(args: HuntArgs) -> ExitCode {
     let hunt = Hunt {
         out: args.out.unwrap_or_else(|| Path::new("runs").join(words.join("-"))),
         target: args.target,
+        program: args.binary.program,
         args: args.node_args,
         without: args.without,
         lasts: args.effort.lasts.into(),
@@ -156,18 +166,26 @@ pub(super) fn hunt(args: HuntArgs) -> ExitCode {
     code
 }
 
-pub(super) fn shrink(ShrinkArgs { run, check, runs, out, effort }: ShrinkArgs) -> ExitCode {
+/// A path from the working directory, if it is below that.
+fn from_here(path: &str) -> String {
+    let (path, here) = (Path::new(path), std::env::current_dir().unwrap_or_default());
+    path.strip_prefix(here).unwrap_or(path).display().to_string()
+}
+
+pub(super) fn shrink(args: ShrinkArgs) -> ExitCode {
+    let ShrinkArgs { run, binary: ProgramArg { program }, check, runs, out, effort } = args;
     let out = out.unwrap_or_else(|| run.join("shrunk"));
     let (jobs, lasts) = (effort.jobs, effort.lasts.into());
     let run_timeout = effort.run_timeout.map(Into::into);
-    let shrink = Shrink { run, check, runs, jobs, lasts, run_timeout, out };
+    let shrink = Shrink { run, program, check, runs, jobs, lasts, run_timeout, out };
     end(shrink.run(&mut Status::new(effort.quiet)))
 }
 
-pub(super) fn retest(RetestArgs { paths, adapter, runs, out, effort }: RetestArgs) -> ExitCode {
+pub(super) fn retest(args: RetestArgs) -> ExitCode {
+    let RetestArgs { paths, adapter, binary: ProgramArg { program }, runs, out, effort } = args;
     let retest = Retest {
         paths,
-        replace: Replacements { adapter, ..Replacements::default() },
+        replace: Replacements { adapter, program, ..Replacements::default() },
         effort: retest::Effort { runs, jobs: effort.jobs, lasts: effort.lasts.into() },
         run_timeout: effort.run_timeout.map(Into::into),
         out,

@@ -198,7 +198,8 @@ enum Valid {
 
 /// Whether a text is an adapter. No other file has these keys.
 fn is_adapter(source: &Source) -> bool {
-    source.text().lines().any(|line| line.starts_with("node:") || line.starts_with("operations:"))
+    let keys = ["node:", "operations:", "extends:"];
+    source.text().lines().any(|line| keys.iter().any(|key| line.starts_with(key)))
 }
 
 fn load(path: &Path) -> Result<String, Report> {

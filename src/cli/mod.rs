@@ -18,6 +18,7 @@ mod new;
 mod no_adapter;
 mod node;
 mod probe;
+mod program;
 mod repeat;
 mod replay;
 mod report;

@@ -4,6 +4,7 @@ use super::check::BudgetArg;
 use super::fleet::FleetRunArgs;
 use super::listen::ListenArgs;
 use super::probe::ProbeArgs;
+use super::program::ProgramArg;
 use super::report;
 use super::running::RunningArgs;
 use raftq_common::Error;
@@ -48,12 +49,15 @@ pub(super) struct RunArgs {
 #[derive(Clone, Debug, clap::Args)]
 // In a running cluster, agents have no adapter with which they could call.
 #[command(mut_arg("spread_clients", |it| it.conflicts_with("running")))]
+#[command(mut_arg("program", |it| it.conflicts_with("running")))]
 #[expect(clippy::struct_excessive_bools, reason = "they are flags")]
 pub(super) struct RunOptions {
     /// Use this adapter instead of the scenario's: a name in adapters/ or a file, with variants as
     /// in etcd:serializable
     #[arg(long, value_name = "NAME")]
     adapter: Option<String>,
+    #[command(flatten)]
+    binary: ProgramArg,
     /// Number of nodes [default: the scenario's]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=30),
         conflicts_with = "running")]
@@ -196,6 +200,7 @@ impl RunOptions {
             text,
             replace: Replacements {
                 adapter: self.adapter.clone(),
+                program: self.binary.program.clone(),
                 nodes: self.nodes,
                 topology: self.topology,
                 seed: self.seed,

@@ -126,10 +126,13 @@ fn commands(text: &str) -> Vec<String> {
 #[ignore = "needs make; make test runs it"]
 fn commands_are_understood() {
     let directory = tempfile::tempdir().expect("a scratch directory");
-    // The only file that is read while the arguments are parsed.
-    let token = directory.path().join("token");
-    fs::write(&token, "0123456789abcdef").expect("a file is written");
-    fs::set_permissions(&token, Permissions::from_mode(0o600)).expect("its mode is set");
+    // The only files that are looked at while the arguments are parsed.
+    fs::create_dir(directory.path().join("bin")).expect("a directory is made");
+    for (name, mode) in [("token", 0o600), ("bin/etcd", 0o700)] {
+        let file = directory.path().join(name);
+        fs::write(&file, "0123456789abcdef").expect("a file is written");
+        fs::set_permissions(&file, Permissions::from_mode(mode)).expect("its mode is set");
+    }
     let mut checked = 0;
     for (path, text) in pages() {
         for command in commands(&text) {

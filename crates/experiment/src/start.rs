@@ -116,6 +116,12 @@ impl RunState<'_> {
                     "remove `cluster.settings`, and give the nodes these settings yourself",
                 ));
             }
+            if scenario.program.is_some() {
+                return Err(Error::input_with_hint(
+                    "raftq cannot change the binary of a running cluster",
+                    "remove `cluster.program`, and deploy that binary yourself",
+                ));
+            }
             let adapter = keys.adapter.clone().with_logs(&run.directory);
             let (cluster, host) = running.adopt(&adapter, fleet, &run.directory)?;
             self.foreign.replace(Some(host));

@@ -188,6 +188,10 @@ fn ended(text: &mut String, summary: &Summary, color: bool) {
         let _ = writeln!(text, "  note      {}", on_terminal(note, false));
     }
     let _ = writeln!(text, "  {next}");
+    // An image and a running cluster have no path.
+    if let Some(program) = summary.program.as_ref().filter(|it| it.path.starts_with('/')) {
+        let _ = writeln!(text, "  program   {}", on_terminal(&program.path, false));
+    }
     let _ = writeln!(text, "  directory {directory}");
     if !summary.histories.is_empty() || summary.network.wire.is_some() {
         let _ = writeln!(text, "  again     {}", commands::raftq(&["check", directory]));

@@ -53,6 +53,8 @@ const FAILURES_MAX: u32 = 10;
 pub struct Hunt {
     /// A scenario file, or an adapter.
     pub target: String,
+    /// The binary of the nodes, in place of the adapter's.
+    pub program: Option<String>,
     /// Further arguments of every node.
     pub args: Vec<String>,
     /// Faults that are left out.
@@ -454,12 +456,13 @@ impl Hunt {
         let has_rules = |file: &Source| file.text().lines().any(|line| line.starts_with("rules:"));
         let mut space = match Source::read(path) {
             Ok(source) if is_scenario(&source) || has_rules(&source) => {
-                let replace = Replacements { args: self.args.clone(), ..Replacements::default() };
+                let (program, args) = (self.program.clone(), self.args.clone());
+                let replace = Replacements { program, args, ..Replacements::default() };
                 let (mut scenario, _) = Scenario::from_source(source, path, &replace)?;
                 scenario.adapter = of_scenario(&scenario.adapter, path);
                 Space::of_scenario(&scenario)?
             }
-            _ => Space::of_adapter(&self.target, &self.args)?,
+            _ => Space::of_program(&self.target, self.program.as_deref(), &self.args)?,
         };
         space.faults.retain(|fault| self.without.iter().all(|it| Fault::named(it) != Some(*fault)));
         let wanted = space.faults.clone();

@@ -36,6 +36,8 @@ pub(super) struct EditableScenario {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Cluster {
     pub(super) adapter: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    program: Option<String>,
     pub(super) nodes: Option<Count>,
     pub(super) sync_after_start: Option<bool>,
     pub(super) settings: Option<raftq_harness::adapter::ChosenSettings>,
@@ -124,7 +126,8 @@ impl EditableScenario {
     /// The text of a file that the user keeps. Its paths start at the working directory.
     pub(super) fn file(&self, find: Option<&Find>) -> String {
         let (mut own, here) = (self.clone(), std::env::current_dir().unwrap_or_default());
-        for path in own.cluster.default_protocol.iter_mut().chain([&mut own.cluster.adapter]) {
+        let Cluster { adapter, program, default_protocol, .. } = &mut own.cluster;
+        for path in default_protocol.iter_mut().chain(program).chain([adapter]) {
             if let Ok(below) = Path::new(path).strip_prefix(&here) {
                 *path = format!("./{}", below.display());
             }

@@ -19,7 +19,8 @@ pub(super) fn save(state: &State, out: &Path) -> Result<(), Error> {
         HOLDS => ("holds", "Nothing found"),
         _ => ("undecided", "Undecided"),
     };
-    let mut facts = vec![("took".to_owned(), format!("{:.0} s", state.seconds))];
+    let mut facts = Vec::from_iter(state.program.iter().map(|it| ("program".into(), it.text())));
+    facts.push(("took".to_owned(), format!("{:.0} s", state.seconds)));
     facts.extend(state.runs.iter().map(|(word, runs)| (format!("runs {word}"), runs.to_string())));
     facts.extend(state.election_ms().map(|ms| ("an election takes".into(), format!("{ms} ms"))));
     let unreached = state.unreached();

@@ -426,8 +426,8 @@ impl Ended {
         if self.host.is_some() {
             let recipe = StoredRun::at(to).recipe().map_err(Error::new)?;
             let (args, sets, without_sudo) = (Vec::new(), Vec::new(), !commands::is_under_sudo());
-            let recipe =
-                Recipe { adapter: None, running: None, args, sets, without_sudo, ..recipe };
+            let (adapter, program, running) = (None, None, None);
+            let recipe = Recipe { adapter, program, running, args, sets, without_sudo, ..recipe };
             write(&to.join(RECIPE), &recipe.text())?;
             fs::copy(self.directory.join(SCENARIO), to.join(SCENARIO))
                 .context(|| format!("cannot write {}", to.display()))?;

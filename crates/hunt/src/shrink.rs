@@ -38,6 +38,8 @@ const MEASURE_AGAIN: &str = "before you fix it, shrink again with more --for or 
 pub struct Shrink {
     /// The directory of a run with a violation.
     pub run: PathBuf,
+    /// The binary of the nodes, in place of the run's.
+    pub program: Option<String>,
     /// The invariant or check that has to stay violated; by default the one that names the find.
     pub check: Option<String>,
     /// The number of runs that measure a rate, and the most by which a step is judged.
@@ -136,6 +138,9 @@ impl Shrink {
         let [again, retest] =
             ["run", "retest"].map(|it| privileged(&[it, &file.to_string_lossy()]));
         status::print(&format!("\n{text}\n{cause}\n  again     {again}\n  fixed?    {retest}\n"));
+        if let Some(program) = &summary.program {
+            status::print(&format!("  program   {}\n", program.text()));
+        }
         status::print(&format!("  report    {}/report.html\n", run.display()));
         let proof = match find.failed.map(trials_for_fix) {
             Some(trials @ ..=TRIALS_FEW) => format!("a fix has to pass {trials} trials"),
@@ -154,7 +159,9 @@ impl Shrink {
         }
         let run = StoredRun::at(&self.run);
         let replace = run.recipe().and_then(|recipe| run.replacements(&recipe));
-        let (scenario, _) = Scenario::load(&run.path(SCENARIO), &replace.map_err(Error::input)?)?;
+        let mut replace = replace.map_err(Error::input)?;
+        replace.program = self.program.clone().or(replace.program);
+        let (scenario, _) = Scenario::load(&run.path(SCENARIO), &replace)?;
         let summary = run.summary().map_err(Error::input)?;
         let all = Symptom::all(&summary);
         let is_meant = |one: &&Symptom| match (&self.check, summary.kept_for()) {

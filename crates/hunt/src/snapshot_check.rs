@@ -22,8 +22,8 @@ pub enum Seen {
 
 /// Keeps a follower away until it needs a snapshot, and returns what has shown one. The run is
 /// kept in `out`.
-pub fn run(adapter: &str, out: &Path) -> Result<Option<Seen>, Error> {
-    let scenario = snapshot_run(&Space::of_adapter(adapter, &[])?);
+pub fn run(adapter: &str, program: Option<&str>, out: &Path) -> Result<Option<Seen>, Error> {
+    let scenario = snapshot_run(&Space::of_program(adapter, program, &[])?);
     let scenario = scenario.ok_or_else(|| Error::new("that needs three nodes"))?;
     let mut runs = Runs::new(out, None)?;
     runs.start((), &scenario)?;

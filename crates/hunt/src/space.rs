@@ -80,9 +80,18 @@ impl Space {
         Ok(Self { recovery_ms, ..space })
     }
 
-    /// Small clusters with all workloads that an adapter supports.
+    #[cfg(test)]
     pub(super) fn of_adapter(name: &str, args: &[String]) -> Result<Self, Error> {
-        let adapter = load(name)?;
+        Self::of_program(name, None, args)
+    }
+
+    /// Small clusters with all workloads that an adapter supports. `program` replaces its binary.
+    pub(super) fn of_program(
+        name: &str,
+        program: Option<&str>,
+        args: &[String],
+    ) -> Result<Self, Error> {
+        let adapter = load(name)?.with_program(program)?;
         let loads = Loads::of(&adapter).ok_or_else(|| {
             Error::input(format!(
                 "the adapter {name} has the operations of no workload that a hunt chooses: add \
@@ -95,11 +104,11 @@ impl Space {
             let name =
                 in_full(name) + &if snapshots { format!(":{SMALL_LOG}") } else { String::new() };
             let nodes = adapter.size_near(nodes.into());
-            json!({
-                "cluster": { "adapter": name, "nodes": nodes, "args": args },
-                "warm_up": "100ms",
-                "settle": "100ms",
-            })
+            let mut cluster = json!({ "adapter": name, "nodes": nodes, "args": args });
+            if let Some(program) = program {
+                cluster["program"] = program.into();
+            }
+            json!({ "cluster": cluster, "warm_up": "100ms", "settle": "100ms" })
         };
         let space = Self::new(&adapter, clusters().map(setup).collect(), false);
         let has_quick = adapter.variants().any(|variant| variant == QUICK);

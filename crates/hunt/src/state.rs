@@ -20,6 +20,7 @@ use raftq_common::ledger::{Ledger, Outcome};
 use raftq_control::status::Status;
 use raftq_core::wire::Kind;
 use raftq_experiment::notes::IN_MEMORY;
+use raftq_harness::adapter::Program;
 use raftq_harness::clients::Counts;
 use raftq_harness::{input, text};
 use raftq_results::verdict_stored::Summary;
@@ -73,6 +74,9 @@ pub(super) struct State {
     raftq_hunt: u32,
     /// The cluster, as written in the scenarios.
     pub(super) cluster: Value,
+    /// The binary of the latest run, unless the cluster ran already.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) program: Option<Program>,
     pub(super) seconds: f64,
     /// The number of runs with each result.
     pub(super) runs: BTreeMap<String, u64>,
@@ -361,6 +365,7 @@ impl State {
     pub(super) fn outdate(&mut self) {
         self.runs = [(OUTDATED.into(), self.count())].into();
         self.coverage.outdate();
+        self.program = None;
         self.is_in_memory = false;
         self.notes.remove(IN_MEMORY);
     }

@@ -30,6 +30,9 @@ pub struct Recipe {
     /// A file is given by its full path.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub adapter: Option<String>,
+    /// The binary of `--program`, or of the scenario.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub program: Option<String>,
     /// `--nodes`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub nodes: Option<u32>,
@@ -80,6 +83,7 @@ impl Recipe {
             scenario: scenario.name.clone(),
             seed: scenario.seed,
             adapter: replace.adapter.as_deref().map(in_full).or(found),
+            program: scenario.program.clone(),
             nodes: replace.nodes,
             topology: topology.map(|value| value.get_name().to_owned()),
             args: replace.args.clone(),

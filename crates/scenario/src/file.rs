@@ -39,6 +39,7 @@ pub(super) struct ScenarioFile {
 pub(super) struct ClusterFields {
     pub(super) adapter: At<String>,
     pub(super) variant: Option<String>,
+    pub(super) program: Option<String>,
     pub(super) upgrade_to: Option<String>,
     pub(super) group: Option<String>,
     pub(super) optional: Vec<String>,

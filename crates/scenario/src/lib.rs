@@ -15,6 +15,7 @@ mod find;
 mod limits;
 mod members;
 mod parse;
+mod program;
 mod schema;
 mod situation;
 mod tree;
@@ -64,6 +65,8 @@ pub struct Scenario {
     pub adapter: String,
     /// The variant that the file names, also if another adapter has replaced it.
     variant: Option<String>,
+    /// The binary of the nodes, in place of the adapter's.
+    pub program: Option<String>,
     /// The variant that upgraded nodes are started with.
     pub upgrade_to: Option<String>,
     /// The Raft group whose roles and events the rules mean.
@@ -168,6 +171,8 @@ pub struct Load {
 pub struct Replacements {
     /// `--adapter`.
     pub adapter: Option<String>,
+    /// `--program`.
+    pub program: Option<String>,
     /// `--nodes`.
     pub nodes: Option<u32>,
     /// `--topology`.
@@ -245,7 +250,7 @@ impl Scenario {
 
     /// Loads its adapter.
     pub fn load_adapter(&self) -> raftq_common::Result<Adapter> {
-        let adapter = Adapter::load(&self.adapter)?;
+        let adapter = Adapter::load(&self.adapter)?.with_program(self.program.as_deref())?;
         let own = self.protocol.or(adapter.protocol());
         let file = self.default_protocol.as_deref().filter(|_| own.is_none());
         let default = file.map(raftq_core::rules::protocol_in).transpose()?;
@@ -384,6 +389,7 @@ impl Scenario {
 
     fn meant(file: ScenarioFile, source: Source, path: &Path, replace: &Replacements) -> Self {
         let cluster = file.cluster;
+        let (adapter, program) = cluster.adapter_and_program(path, replace);
         let mut args: Vec<String> = cluster.args.into_iter().map(|arg| arg.value).collect();
         args.extend(replace.args.iter().cloned());
         let rules = match file.rules {
@@ -403,11 +409,8 @@ impl Scenario {
             }),
             about: file.about.map(|about| about.value),
             adapter_at: replace.adapter.is_none().then_some(cluster.adapter.span),
-            // The variant belongs to the adapter of the file, not to that of the command line.
-            adapter: replace.adapter.clone().unwrap_or_else(|| {
-                let variant = cluster.variant.as_ref().map(|variant| format!(":{variant}"));
-                cluster.adapter.value + &variant.unwrap_or_default()
-            }),
+            adapter,
+            program,
             variant: cluster.variant,
             nodes: replace.nodes.unwrap_or(cluster.nodes),
             topology: replace.topology.unwrap_or(cluster.topology),

@@ -41,6 +41,7 @@ static KEYS: LazyLock<Vec<&str>> = LazyLock::new(|| [OWN_KEYS, FILE_KEYS].concat
 const CLUSTER_KEYS: &[&str] = &[
     "adapter",
     "variant",
+    "program",
     "upgrade_to",
     "group",
     "nodes",
@@ -284,6 +285,7 @@ fn cluster(reader: &mut Reader<'_>, node: &Node) -> Option<ClusterFields> {
             .field(&object, "sync_after_start", Reader::boolean)
             .is_some_and(|it| it.value),
         variant: reader.field(&object, "variant", Reader::text).map(|variant| variant.value),
+        program: reader.field(&object, "program", Reader::text).map(|program| program.value),
         upgrade_to: reader.field(&object, "upgrade_to", Reader::text).map(|variant| variant.value),
         group: reader.field(&object, "group", Reader::text).map(|group| group.value),
         optional: reader.field(&object, "optional", Reader::node_names).unwrap_or_default(),

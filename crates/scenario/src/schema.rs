@@ -245,6 +245,11 @@ fn cluster() -> Value {
             &typed("string"),
             "A variant of the adapter, such as `v3.5`. Default: none.",
         ),
+        key(
+            "program",
+            &typed("string"),
+            "The binary of the nodes, such as `./bin/etcd`. Default: the adapter's.",
+        ),
         key("nodes", &whole(1), "The number of nodes, at most 30. Default: 3."),
         key(
             "upgrade_to",

@@ -52,6 +52,9 @@ impl Scenario {
             "topology": topology.map(|word| word.get_name().to_owned()),
             "args": (!self.args.is_empty()).then_some(&self.args),
         });
+        if let Some(program) = &self.program {
+            tree["cluster"]["program"] = program.as_str().into();
+        }
         if !self.settings.is_empty() {
             tree["cluster"]["settings"] = json!(self.settings);
         }

@@ -2,8 +2,8 @@
 //!
 //! A file is first checked against the schema of [`AdapterFile`], so that editors and raftq report
 //! the same errors, and a new section of that type needs no code here. Then it is checked for what
-//! a schema cannot express. Every variant is checked, even if it was not requested, by merging it
-//! alone into the plain file.
+//! a schema cannot express. Every variant in the file is checked, even if it was not requested, by
+//! merging it alone into the plain file.
 
 use super::file::{AdapterFile, NodeFields, StatusFields};
 use super::get;
@@ -12,7 +12,7 @@ use super::program::numbers;
 use super::request::{RequestSpec, Way};
 use super::template::Templates;
 use super::texts::Template;
-use super::{Admin, tree, variant};
+use super::{Admin, extends, tree, variant};
 use crate::system::Operation;
 use crate::{Error, Result, schema};
 use raftq_common::keyword::Keyword;
@@ -84,42 +84,47 @@ pub(super) fn read(
     templates: &Templates,
 ) -> Result<Checked> {
     let source = Source::new(origin, text);
-    let plain = tree::read(&source)?;
+    let written = tree::read(&source)?;
+    let plain = extends::resolve(&written, &source)?;
     let mut checker = Checker::new(templates, Path::new(origin).parent().unwrap_or(Path::new("")));
     checker.file(&plain);
-    let all = plain.get("variants").map_or_default(Node::entries);
-    let lines = |i: usize| {
-        let mut later = plain.entries().iter().skip_while(|(key, _)| key.text != "variants");
-        let next = all.get(i + 1).or_else(|| later.nth(1));
-        all[i].0.span.start..next.map_or(u32::MAX, |(key, _)| key.span.start)
-    };
-    for (i, (name, change)) in all.iter().enumerate() {
+    for (name, change) in written.get("variants").map_or_default(Node::entries) {
         let mut merged = plain.clone();
         variant::merge(&mut merged, change);
         let known = checker.found.clone();
         checker.file(&merged);
-        checker.blame(&known, &name.text, &lines(i));
+        checker.blame(&known, &name.text, &lines_of_variant(&written, &name.text));
     }
     let (mut merged, mut last) = (plain.clone(), None);
     for name in variants {
-        // `etcd:3.5` means the variant `v3.5`.
-        let named = |name: &str| all.iter().position(|(own, _)| own.text == name);
-        last = named(name).or_else(|| named(&format!("v{name}")));
+        last = variant::named(&plain, name);
         match last {
-            Some(i) => variant::merge(&mut merged, &all[i].1),
-            None => checker.no_variant(&plain, name),
+            Some((_, change)) => variant::merge(&mut merged, change),
+            None => checker.wrong(plain.locate(&["variants"]), "", &variant::unknown(&plain, name)),
         }
     }
     let known = checker.found.clone();
     let file = checker.file(&merged);
-    if let Some(i) = last {
-        checker.blame(&known, &all[i].0.text, &lines(i));
+    if let Some((name, _)) = last {
+        checker.blame(&known, &name.text, &lines_of_variant(&written, &name.text));
     }
     checker.verdict(&source)?;
     let file = file.ok_or_else(|| {
         Error::new(format!("{origin}: it matches the schema, but cannot be read"))
     })?;
     Ok(Checked { file, tree: merged, source })
+}
+
+/// The bytes of a file that have a variant. One of an extended adapter has none, at `extends`.
+fn lines_of_variant(written: &Node, name: &str) -> Range<u32> {
+    let all = written.get("variants").map_or_default(Node::entries);
+    let Some(i) = all.iter().position(|(own, _)| own.text == name) else {
+        let at = written.locate(&[extends::KEY]).start;
+        return at..at;
+    };
+    let mut later = written.entries().iter().skip_while(|(key, _)| key.text != "variants");
+    let next = all.get(i + 1).or_else(|| later.nth(1));
+    all[i].0.span.start..next.map_or(u32::MAX, |(key, _)| key.span.start)
 }
 
 /// Collects the errors in a file, sorted by position.
@@ -412,12 +417,14 @@ impl<'t> Checker<'t> {
             let what = format!("`{name}` is not in node.ports; {}", hint(name, &ports));
             self.wrong(tree.locate(&["node", "peer_ports"]), "node.peer_ports", &what);
         }
-        let what = match &node.min_version {
-            Some(least) if numbers(least).is_none() => "write a version such as \"3.4\"",
-            Some(_) if node.version_args.is_empty() => "it needs node.version_args",
-            _ => return,
-        };
-        self.wrong(tree.locate(&["node", "min_version"]), "node.min_version", what);
+        for (key, version) in [("min_version", &node.min_version), ("version", &node.version)] {
+            let what = match version {
+                Some(text) if numbers(text).is_none() => "write a version such as \"3.4\"",
+                Some(_) if node.version_args.is_empty() => "it needs node.version_args",
+                _ => continue,
+            };
+            self.wrong(tree.locate(&["node", key]), &format!("node.{key}"), what);
+        }
     }
 
     /// Responses to `admin` calls cannot contain data, because nothing would use it.
@@ -485,16 +492,6 @@ impl<'t> Checker<'t> {
             let at = tree.locate(&[path, &[name]].concat());
             self.wrong(at, &path.join("."), &format!("`{name}` is not the name of a header"));
         }
-    }
-
-    fn no_variant(&mut self, plain: &Node, name: &str) {
-        let all = plain.get("variants").map_or_default(Node::entries);
-        let known: Vec<&str> = all.iter().map(|(name, _)| name.text.as_str()).collect();
-        let what = match known.as_slice() {
-            [] => format!("it has no variant `{name}`, or any other"),
-            known => format!("it has no variant `{name}`; {}", hint(name, known)),
-        };
-        self.wrong(plain.locate(&["variants"]), "", &what);
     }
 }
 

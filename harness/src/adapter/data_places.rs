@@ -41,7 +41,8 @@ impl Adapter {
     /// The tests show that for the shipped adapters; others say so by `not_data`.
     #[must_use]
     pub fn keeps_data_inside(&self) -> bool {
-        find::is_shipped(&self.inner.source.text) && !self.has_path_in_args()
+        let source = &self.inner.source;
+        find::is_shipped(&source.text) && source.program.is_none() && !self.has_path_in_args()
             || NotData::listing(self.not_data()).has_all()
     }
 

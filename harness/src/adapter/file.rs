@@ -32,6 +32,9 @@ pub(super) struct AdapterFile {
     /// A description in one sentence.
     #[serde(default, rename = "about")]
     pub(super) _about: String,
+    /// A shipped adapter, such as `etcd` or `etcd:v3.7`. The other keys then change that one, as a
+    /// variant does.
+    pub(super) extends: Option<String>,
     /// The Raft protocol between the nodes, if raftq can read it: a name, or a description.
     pub(super) protocol: Option<Protocol>,
     /// Whether the nodes use TLS between them. raftq then gets the secrets of their sessions, by
@@ -155,6 +158,9 @@ pub(super) struct NodeFields {
     pub(super) version_args: Vec<String>,
     /// The oldest version that the adapter works with, such as `"3.4"`. Needs `version_args`.
     pub(super) min_version: Option<String>,
+    /// The release that the program has to be, such as `"3.5"` or `"3.5.16"`. Any other is refused.
+    /// Needs `version_args`.
+    pub(super) version: Option<String>,
     /// Environment variables, in addition to those of raftq.
     #[serde(default)]
     pub(super) env: BTreeMap<String, Template>,

@@ -53,6 +53,11 @@ pub fn shipped() -> impl Iterator<Item = &'static str> {
     SHIPPED.iter().map(|(name, _)| *name)
 }
 
+/// The text of the shipped adapter with this name.
+pub(super) fn shipped_text(name: &str) -> Option<&'static str> {
+    SHIPPED.iter().find(|(shipped, _)| *shipped == name).map(|(_, text)| *text)
+}
+
 pub(super) fn is_shipped(text: &str) -> bool {
     SHIPPED.iter().any(|(_, shipped)| *shipped == text)
 }
@@ -68,12 +73,8 @@ pub(super) fn text(what: &str) -> Result<(String, PathBuf, Vec<&str>)> {
     if let Some(path) = found {
         return Ok((read(&path)?, path, variants));
     }
-    match SHIPPED.iter().find(|(shipped, _)| *shipped == name) {
-        Some((_, text)) => {
-            Ok(((*text).to_owned(), format!("{COMPILED_IN}{name}").into(), variants))
-        }
-        None => Err(unknown(name)),
-    }
+    let text = shipped_text(name).ok_or_else(|| unknown(name))?;
+    Ok((text.to_owned(), format!("{COMPILED_IN}{name}").into(), variants))
 }
 
 /// Where the sources of an adapter are.
@@ -104,7 +105,7 @@ fn read(path: &Path) -> Result<String> {
 }
 
 /// Splits `NAME:VARIANT:VARIANT` into its parts. The name may be a path that contains colons.
-fn split(what: &str) -> (&str, Vec<&str>) {
+pub(super) fn split(what: &str) -> (&str, Vec<&str>) {
     if is_file(what) {
         return (what, Vec::new());
     }

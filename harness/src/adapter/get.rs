@@ -27,7 +27,12 @@ impl Adapter {
     }
 
     fn sources(&self) -> Origin<'_> {
-        find::sources(self.name(), &self.inner.source.origin)
+        let file = &self.inner.file;
+        let has_all = |text: &str| file.node.packages.iter().all(|url| text.contains(url));
+        match file.extended() {
+            Some(name) if file.extended_text().is_some_and(has_all) => Origin::CompiledIn(name),
+            _ => find::sources(self.name(), &self.inner.source.origin),
+        }
     }
 
     /// Why a binary that raftq has built has to be built again.
@@ -66,13 +71,15 @@ impl Adapter {
         }
         let fill = || self.inner.fill(&node.program.0, &minijinja::context! {});
         let found = fill().and_then(|program| self.inner.program(&program)).ok();
-        let too_old = |path: &Path| {
-            node.min_version.as_ref().and_then(|_| self.too_old(&self.program_at(path)))
+        let wrong_version = |path: &Path| {
+            node.min_version.as_ref().or(node.version.as_ref())?;
+            let program = self.program_at(path);
+            self.other_release(&program).or_else(|| self.too_old(&program))
         };
         let mut failed = Vec::new();
         if let Some(found) = found {
             let stale = self.why_stale(&found)?;
-            let Some(why) = stale.or_else(|| too_old(&found)) else { return Ok(found) };
+            let Some(why) = stale.or_else(|| wrong_version(&found)) else { return Ok(found) };
             failed.push(format!("{}: {why}", found.display()));
             // A download would not be used, or there is none.
             if !self.is_packaged() || found.iter().any(|part| part == ".tools") {
@@ -104,7 +111,7 @@ impl Adapter {
             let new = half.0.join("root").join(program);
             match unpacked {
                 Ok(()) if new.is_file() => {
-                    if let Some(why) = too_old(&new) {
+                    if let Some(why) = wrong_version(&new) {
                         failed.push(format!("{}: {why}", package.shown()));
                         continue;
                     }

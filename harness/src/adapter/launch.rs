@@ -50,10 +50,7 @@ impl Adapter {
         let (program, first) = if let Some(image) = image {
             image.command(&program, !node.args.is_empty())?
         } else {
-            let advise = |missing| Error::new(format!("{missing}; {}", self.advice()));
-            let program = self.inner.program(&program).map_err(advise)?;
-            self.check_build(&program).map_err(advise)?;
-            (program, Vec::new())
+            (self.node_binary(&program)?, Vec::new())
         };
         let args = node.args.iter().chain(&node.more_args).chain(join_args).map(|arg| fill(&arg.0));
         let mut filled = args.collect::<Result<Vec<_>>>()?;

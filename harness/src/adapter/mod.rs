@@ -10,6 +10,7 @@
 //! file      the contents of an adapter file; texts: its templates, expressions and durations
 //! tree      the YAML text with the position of every value
 //! variant   named changes that are merged into the file
+//! extends   a file that changes a shipped adapter
 //! check     reports all errors of a file at once
 //! find      finds adapters and binaries
 //! trust     whether another user controls a file that was found
@@ -34,7 +35,7 @@
 //! preflight shows before any fault that requests have their effect
 //! session   the requests of one client to one node; down: the nodes that get none
 //! status    what a node reports about itself, or shows by taking a write
-//! program   the program of a node, and its version
+//! binary    chooses the binary of a node; program: its path and version
 //! admin     requests about the cluster itself: its members, its leader, its snapshots
 //! connect   the user's credentials; login: requests with them; access: whether nodes take them
 //! members   finds the members of a running cluster
@@ -43,12 +44,14 @@
 
 mod access;
 mod admin;
+mod binary;
 mod build;
 mod cache;
 mod check;
 mod connect;
 mod data_places;
 mod down;
+mod extends;
 mod file;
 mod find;
 mod following;
@@ -95,7 +98,7 @@ use raftq_common::host_fault::{DiskPlan, FileSystem};
 use raftq_core::rules::host_faults::{HostFault, Needs};
 use raftq_core::wire::Protocol;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -105,6 +108,7 @@ use ureq::tls::TlsConfig;
 use workdir::WorkDir;
 
 pub use admin::{Joining, Subject};
+pub use binary::{given_program, keeps_program};
 pub use check::schema;
 pub use connect::{Settings, find_names_by};
 pub(crate) use data_places::FreshPlace;
@@ -198,6 +202,8 @@ struct Inner {
     moved: Mutex<BTreeMap<String, Option<IpAddr>>>,
     /// The image of the nodes, once it was needed.
     image: OnceLock<Result<image::Image>>,
+    /// The binaries that were found to be the release that the file names.
+    checked: Mutex<BTreeSet<PathBuf>>,
 }
 
 /// Queries the state of one node, over its own connection.
@@ -228,13 +234,14 @@ impl Adapter {
         let tls = checked.file.tls.config(&directory);
         let tls = tls.map_err(|(key, why)| Error::new(checked.wrong(&["tls", key], &why)))?;
         templates.know(&secrets, &directory, &checked.file.connect.options);
-        find::check_programs(text);
+        [text].into_iter().chain(checked.file.extended_text()).for_each(find::check_programs);
         let inner = Inner {
             source: Portable {
                 name: name.to_owned(),
                 text: text.to_owned(),
                 origin: std::path::absolute(origin).unwrap_or_default(),
                 variants: variants.iter().map(ToString::to_string).collect(),
+                program: None,
                 extra: Vec::new(),
                 settings: ChosenSettings::new(),
                 disk: None,
@@ -255,6 +262,7 @@ impl Adapter {
             down: down::DownNodes::default(),
             moved: Mutex::default(),
             image: OnceLock::new(),
+            checked: Mutex::default(),
         };
         Ok(Self::plain(inner))
     }
@@ -280,25 +288,7 @@ impl Adapter {
     /// answers starts at zero.
     #[must_use]
     pub fn again(&self) -> Self {
-        let Inner { source, file, templates, tls, secrets, .. } = &*self.inner;
-        let inner = Inner {
-            source: source.clone(),
-            file: file.clone(),
-            folder: self.inner.folder.clone(),
-            protos: self.inner.protos.clone(),
-            reflected: Mutex::default(),
-            templates: templates.again(),
-            tls: tls.clone(),
-            secrets: Arc::clone(secrets),
-            connection: Arc::clone(&self.inner.connection),
-            drivers: Mutex::default(),
-            unmatched: unmatched::Counted::default(),
-            progress: steps::Progress::default(),
-            down: down::DownNodes::default(),
-            moved: Mutex::default(),
-            image: OnceLock::new(),
-        };
-        Self::plain(inner).with_protocol(self.protocol)
+        Self::plain(self.inner.unused_copy()).with_protocol(self.protocol)
     }
 
     /// Adds arguments to the command line of every node.
@@ -314,8 +304,9 @@ impl Adapter {
             let mut source = self.inner.source.clone();
             source.name = format!("{}:{variant}", source.name);
             source.variants.push(variant.to_owned());
+            let had_own = source.program.take_if(|_| self.chooses_binary(variant)).is_some();
             let upgraded = source.load()?.inner;
-            if upgraded.file.node == self.inner.file.node {
+            if upgraded.file.node == self.inner.file.node && !had_own {
                 return Err(Error::new(format!(
                     "an upgrade to `{variant}` changes nothing in the nodes of {}",
                     self.name()
@@ -510,12 +501,26 @@ impl Adapter {
 }
 
 impl Inner {
-    /// Finds a program. A relative path starts at the working directory, or at the directory of the
-    /// adapter file if it exists only there.
-    fn program(&self, name: &str) -> Result<PathBuf> {
-        let own = self.source.origin.parent().map(|directory| directory.join(name));
-        let own = own.filter(|path| name.contains('/') && path.is_file());
-        find::program(name).or_else(|missing| own.ok_or(missing))
+    /// A copy without the state of a run.
+    fn unused_copy(&self) -> Self {
+        Self {
+            source: self.source.clone(),
+            file: self.file.clone(),
+            folder: self.folder.clone(),
+            protos: self.protos.clone(),
+            reflected: Mutex::default(),
+            templates: self.templates.again(),
+            tls: self.tls.clone(),
+            secrets: Arc::clone(&self.secrets),
+            connection: Arc::clone(&self.connection),
+            drivers: Mutex::default(),
+            unmatched: unmatched::Counted::default(),
+            progress: steps::Progress::default(),
+            down: down::DownNodes::default(),
+            moved: Mutex::default(),
+            image: OnceLock::new(),
+            checked: Mutex::default(),
+        }
     }
 
     /// The image that nodes are started from, if there is one.

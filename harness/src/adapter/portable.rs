@@ -14,6 +14,8 @@ pub struct Portable {
     pub(super) text: String,
     pub(super) origin: PathBuf,
     pub(super) variants: Vec<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) program: Option<String>,
     pub(super) extra: Vec<String>,
     #[serde(default)]
     pub(super) settings: ChosenSettings,
@@ -28,6 +30,7 @@ impl Portable {
     pub fn load(&self) -> Result<Adapter> {
         let variants: Vec<&str> = self.variants.iter().map(String::as_str).collect();
         let adapter = Adapter::read(&self.text, &self.origin, &self.name, &variants)?;
+        let adapter = adapter.with_program(self.program.as_deref())?;
         let adapter = adapter.with_upgrade(self.upgrade.as_deref())?;
         Ok(Adapter {
             disk: self.disk,

@@ -30,15 +30,16 @@ pub struct Program {
     pub files: Vec<String>,
 }
 
-impl Adapter {
-    /// Whether a variant names another binary, such as that of another release.
+impl Program {
+    /// Its path and its version, for a terminal.
     #[must_use]
-    pub fn chooses_binary(&self, variant: &str) -> bool {
-        let all = &self.inner.file.variants;
-        let change = all.get(variant).or_else(|| all.get(&format!("v{variant}")));
-        change.and_then(|change| change.get("node")?.get("program")).is_some()
+    pub fn text(&self) -> String {
+        let version = self.version.as_ref().map_or_default(|version| format!(" ({version})"));
+        shown(&format!("{}{version}", self.path)).into_owned()
     }
+}
 
+impl Adapter {
     /// The binary that these nodes run, with its version.
     pub fn program(&self, nodes: &[NodePlace]) -> Result<Program> {
         if let Some((image, name)) = self.inner.image()?.zip(self.inner.file.node.image.clone()) {
@@ -48,7 +49,8 @@ impl Adapter {
         let launch = self.launch(nodes, 0, &Joining::new(nodes.len()))?;
         let named = launch.args.iter().filter_map(|arg| std::fs::canonicalize(arg).ok());
         let files = named.filter(|it| it.is_file()).map(|it| it.display().to_string()).collect();
-        Ok(Program { files, ..self.program_at(&launch.program) })
+        let path = std::path::absolute(&launch.program).unwrap_or(launch.program);
+        Ok(Program { files, ..self.program_at(&path) })
     }
 
     /// Fails if the binary of the driver is missing, and no node can report its status without it.
@@ -58,7 +60,8 @@ impl Adapter {
         let driver = inner.file.driver.as_ref().filter(|_| is_needed && !nodes.is_empty());
         let name = driver.and_then(|it| inner.fill(&it.program.0, &cluster_fields(nodes, 0)).ok());
         let Some(Err(missing)) = name.map(|name| inner.program(&name)) else { return Ok(()) };
-        let advice = if shipped().any(|it| self.name().split(':').next() == Some(it)) {
+        let name = inner.file.extended().or_else(|| self.name().split(':').next());
+        let advice = if shipped().any(|it| name == Some(it)) {
             "`make install` or `make build` in the source directory of raftq builds this driver"
         } else {
             "install this driver, or write its path into `driver.program`"
@@ -109,13 +112,16 @@ impl Adapter {
     }
 }
 
-/// The parts of the first number with a dot in a text, such as `etcd Version: 3.3.25`, without
-/// zeros at the end.
-pub(super) fn numbers(text: &str) -> Option<Vec<u64>> {
+/// The parts of the first number with a dot in a text, such as `etcd Version: 3.3.25`.
+pub(super) fn parts(text: &str) -> Option<Vec<u64>> {
     let words = text.split(|c: char| !c.is_ascii_digit() && c != '.');
     let word = words.map(|word| word.trim_matches('.')).find(|word| word.contains('.'))?;
-    let mut parts: Vec<u64> =
-        word.split('.').map(|part| part.parse().ok()).collect::<Option<_>>()?;
+    word.split('.').map(|part| part.parse().ok()).collect()
+}
+
+/// The same without zeros at the end.
+pub(super) fn numbers(text: &str) -> Option<Vec<u64>> {
+    let mut parts = parts(text)?;
     while parts.pop_if(|part| *part == 0).is_some() {}
     Some(parts)
 }

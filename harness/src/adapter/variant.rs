@@ -10,10 +10,28 @@
 //! line.
 
 use raftq_core::yaml::document::{Key, Node, Value};
+use raftq_core::yaml::validate::hint;
 
 /// The keys that define how a request is made. Each request has exactly one of them.
 const WAYS: [&str; 9] =
     ["get", "put", "post", "delete", "grpc", "resp", "send", "command", "driver"];
+
+/// The variant of a file with this name. `3.5` also means `v3.5`.
+pub(super) fn named<'t>(file: &'t Node, name: &str) -> Option<&'t (Key, Node)> {
+    let all = file.get("variants").map_or_default(Node::entries);
+    let exactly = |name: &str| all.iter().find(|(own, _)| own.text == name);
+    exactly(name).or_else(|| exactly(&format!("v{name}")))
+}
+
+/// The error for a variant that a file does not have.
+pub(super) fn unknown(file: &Node, name: &str) -> String {
+    let all = file.get("variants").map_or_default(Node::entries);
+    let known: Vec<&str> = all.iter().map(|(name, _)| name.text.as_str()).collect();
+    match known.as_slice() {
+        [] => format!("it has no variant `{name}`, or any other"),
+        known => format!("it has no variant `{name}`; {}", hint(name, known)),
+    }
+}
 
 /// Merges a variant into a file.
 pub(super) fn merge(file: &mut Node, variant: &Node) {
@@ -88,7 +106,7 @@ fn put_over(old: &mut Node, change: &Node) {
     }
 }
 
-fn get_mut<'t>(tree: &'t mut Node, key: &str) -> Option<&'t mut Node> {
+pub(super) fn get_mut<'t>(tree: &'t mut Node, key: &str) -> Option<&'t mut Node> {
     let Value::Map(entries) = &mut tree.value else { return None };
     entries.iter_mut().find(|(own, _)| own.text == key).map(|(_, value)| value)
 }

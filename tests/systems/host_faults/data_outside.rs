@@ -79,6 +79,7 @@ fn a_loss_of_data_in_an_image_is_explained() {
     assert!(made.status.success(), "{made:?}");
     let (head, rest) = ETCD.split_once("  program:").expect("it has a program");
     let rest = &rest[rest.find("  args:").expect("it has arguments")..];
+    let rest = rest.split_once("\nvariants:").expect("it has variants").0;
     let adapter = format!("{head}  image: localhost/etcd\n  program: /bin/etcd\n{rest}");
     let adapter = adapter.replace("version_args:", "#").replace("min_version:", "#");
     let rules = "rules: [{ node: n1, do: crash, for: 100ms }]\nchecks: [recovers]";

@@ -123,6 +123,9 @@ pub(crate) fn count(state: &mut State, plan: &Plan, ended: &Ended) -> Counted {
             if ended.host.is_none() {
                 state.sources.learn(summary);
             }
+            if state.cluster["running"].is_null() {
+                state.program.clone_from(&summary.program);
+            }
             state.is_in_memory |= summary.is_in_memory;
             state.notes.extend(summary.notes.iter().take(4).cloned());
             let (nodes, episodes) = (summary.nodes, shown.episodes.len());

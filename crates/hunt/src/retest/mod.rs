@@ -79,6 +79,9 @@ impl Retest {
             let case = finding(path, &tally, &evidence, &others)?;
             let (word, detail) = (tally.verdict().word(), case.detail.replace('\n', "\n  "));
             status::print(&format!("{word}: {} in {}\n  {detail}\n", file.name(), case.check));
+            if let Some(program) = &tally.program {
+                status::print(&format!("  program   {program}\n"));
+            }
             let mut result = json!(tally);
             (result["file"], result["name"]) = (json!(case.check), file.name().into());
             (result["verdict"], result["reason"]) = (word.into(), tally.reason().into());

@@ -13,6 +13,7 @@ use crate::this_host;
 use crate::trigger::{self, Round};
 use raftq_common::Error;
 use raftq_common::ledger::CheckVerdict;
+use raftq_harness::adapter::Program;
 use raftq_results::gap::Missing;
 use raftq_results::outcome::BAD_INPUT;
 use raftq_results::stored_run::StoredRun;
@@ -115,6 +116,7 @@ impl<'f> Series<'f> {
         summary: &Summary,
     ) -> Option<Keep> {
         let file = self.file;
+        self.tally.program = summary.program.as_ref().map(Program::text);
         let is_own = |symptom: &Symptom| is_of_find(&file.find, symptom, summary);
         let (mut violations, mut doubts) = (Symptom::all(summary), Symptom::suspected(summary));
         // The scenario's time limits were not written for longer faults.

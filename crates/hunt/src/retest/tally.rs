@@ -64,6 +64,9 @@ pub(crate) struct Tally {
     doubts: BTreeSet<String>,
     /// The first violation that shows the bug.
     pub(super) evidence: String,
+    /// The binary that the runs have tested, with its version.
+    #[serde(skip)]
+    pub(super) program: Option<String>,
     #[serde(skip)]
     idle: u64,
     /// Why the last run without a trial had none.

@@ -19,6 +19,7 @@ impl State {
             self.seconds,
             self.effort()
         )];
+        lines.extend(self.program.iter().map(|it| format!("  program   {}", it.text())));
         lines.extend(self.runs.iter().map(|(word, runs)| format!("  {word:9} {runs}")));
         lines.extend(
             self.notes

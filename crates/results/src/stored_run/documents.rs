@@ -154,6 +154,7 @@ impl StoredRun<'_> {
         let rules = self.path(RULES);
         Ok(Replacements {
             adapter: recipe.adapter.clone(),
+            program: recipe.program.clone(),
             nodes: recipe.nodes,
             topology: topology.transpose().map_err(|why| wrong("topology", why))?,
             seed: Some(recipe.seed),

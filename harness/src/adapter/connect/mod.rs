@@ -212,8 +212,10 @@ fn check_used(given: &Settings, adapter: &Inner) -> Result<()> {
     }
     let is_used = |name: &str| {
         let forms = [format!(".{name}"), format!("['{name}']"), format!("[\"{name}\"]")];
+        let has_it = |text: &str| forms.iter().any(|it| text.contains(&format!("connect{it}")));
         adapter.file.driver.is_some()
-            || forms.iter().any(|it| adapter.source.text.contains(&format!("connect{it}")))
+            || has_it(&adapter.source.text)
+            || adapter.file.extended_text().is_some_and(has_it)
     };
     let mut all = ["user", "password", "token"].into_iter();
     all.find(|name| given.get(name).is_some() && !is_used(name)).map_or(Ok(()), |name| {

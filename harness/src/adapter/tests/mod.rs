@@ -7,6 +7,7 @@ mod files;
 mod http;
 mod logins;
 mod paths;
+mod programs;
 mod reshaping;
 mod secured;
 mod shapes;
