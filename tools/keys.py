@@ -30,7 +30,7 @@ This page is generated from the JSON schemas by `tools/keys.py > docs/keys.md`. 
 It lists every key of a [rule file](#rule-file), a [scenario](#scenario) and an [adapter](#adapter).
 For explanations and examples, see [rules.md](rules.md), [experiments.md](experiments.md) and
 [adapters/README.md](../adapters/README.md). The keys of a protocol description are in
-[protocols.md](protocols.md)."""
+[protocol-reference.md](protocol-reference.md)."""
 
 
 @dataclass

@@ -156,10 +156,13 @@ fn mistakes_are_named_with_their_keys() {
 
 #[test]
 fn the_examples_of_the_manual_compile() {
-    let blocks =
-        include_str!("../../../../docs/protocols.md").split("```yaml\nprotocol:\n").skip(1);
+    let pages = [
+        include_str!("../../../../docs/protocols.md"),
+        include_str!("../../../../docs/protocol-reference.md"),
+    ];
+    let blocks = pages.iter().flat_map(|page| page.split("```yaml\nprotocol:\n").skip(1));
     let examples: Vec<&str> = blocks.filter_map(|rest| rest.split("```").next()).collect();
-    assert_eq!(examples.len(), 3);
+    assert_eq!(examples.len(), 4);
     for example in examples {
         described::from_yaml(example).unwrap_or_else(|why| panic!("{example}{why}"));
     }

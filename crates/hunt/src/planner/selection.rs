@@ -42,7 +42,7 @@ impl MoveSelection {
             let (part, names) = (shown(part), moves.join(", "));
             Err(Error::input(format!(
                 "no move has `{part}` in its name; the moves are: {names}, and pairs such as \
-                 `kill at a restart` (see docs/hunt.md)"
+                 `kill at a restart` (see docs/hunt-reference.md)"
             )))
         })
     }

@@ -1,4 +1,4 @@
-//! Protocols that are described in YAML instead of programmed (`docs/protocols.md`).
+//! Protocols that are described in YAML instead of programmed (`docs/protocol-reference.md`).
 //!
 //! ```text
 //! parse/      a description, from its YAML
