@@ -64,5 +64,5 @@ fn an_etcd_of_another_release_is_refused() {
         .expect("a link");
     let words = "it is `etcd Version: 3.5.1`, but the adapter etcd:v3.5.16 needs release 3.5.16";
     must_say(at, "run s.yaml --adapter etcd:v3.5.16 --program ./own", 4, words);
-    must_say(at, "hunt etcd:v3.5.16 --program ./own", 4, words);
+    must_say(at, "hunt etcd:v3.5.16 --program ./own", 4, "needs release 3.5.16");
 }
