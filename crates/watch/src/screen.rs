@@ -2,8 +2,8 @@
 //! a panic).
 //!
 //! Signals are blocked before any thread starts and read here, so that none of them ends the
-//! program while the terminal is in raw mode. Ctrl-C arrives as a key. Keys are read only if some
-//! are available, and a new size is detected by asking for it, so that only [`Show::wait`] waits.
+//! program while the terminal is in raw mode. Ctrl-C arrives as a key. A new size is detected by
+//! asking for it, so that only [`Show::wait`] waits for long.
 
 use super::draw::{Scene, draw};
 use super::feed::{Feed, FeedResult};
@@ -71,15 +71,6 @@ struct Show<'a> {
     view: View,
 }
 
-/// What a turn has found.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Input {
-    Keys,
-    Nothing,
-    /// The terminal is gone.
-    Gone,
-}
-
 impl Show<'_> {
     fn run(mut self) -> io::Result<()> {
         self.view.own = self.options.own;
@@ -94,10 +85,10 @@ impl Show<'_> {
                 screen.0.draw(|frame| draw(frame, &scene))?;
                 drawn = size;
             }
-            let input = self.wait()?;
+            let is_open = self.wait()?;
             changed = self.receive();
             let over = matches!(self.view.source, Source::Over(_));
-            if input == Input::Gone || (over && self.options.until_end) {
+            if !is_open || (over && self.options.until_end) {
                 return Ok(());
             }
             let phase =
@@ -110,7 +101,9 @@ impl Show<'_> {
             if signal_request == Some(SignalRequest::End) {
                 return Ok(());
             }
-            while input == Input::Keys && event::poll(MORE)? {
+            // Also without new input: if this thread is preempted, `poll` may time out before it
+            // looks at the keys that it has read already.
+            while event::poll(MORE)? {
                 if let Event::Key(key) = event::read()?
                     && key.kind != KeyEventKind::Release
                 {
@@ -129,8 +122,8 @@ impl Show<'_> {
         }
     }
 
-    /// Waits briefly for keys and signals.
-    fn wait(&self) -> io::Result<Input> {
+    /// Waits briefly for keys and signals. Returns whether the terminal is still there.
+    fn wait(&self) -> io::Result<bool> {
         let keys = io::stdin();
         let mut fds = [
             PollFd::new(keys.as_fd(), PollFlags::POLLIN),
@@ -139,15 +132,11 @@ impl Show<'_> {
         match poll(&mut fds, PollTimeout::from(TURN_MS)) {
             Ok(_) => {}
             // A signal interrupted it, such as the one for a new size.
-            Err(Errno::EINTR) => return Ok(Input::Nothing),
+            Err(Errno::EINTR) => return Ok(true),
             Err(e) => return Err(e.into()),
         }
         let gone = PollFlags::POLLHUP | PollFlags::POLLERR | PollFlags::POLLNVAL;
-        Ok(match fds[0].revents() {
-            Some(events) if events.intersects(gone) => Input::Gone,
-            Some(events) if events.contains(PollFlags::POLLIN) => Input::Keys,
-            _ => Input::Nothing,
-        })
+        Ok(fds[0].revents().is_none_or(|events| !events.intersects(gone)))
     }
 
     /// Handles a key, except for closing or suspending the view.
