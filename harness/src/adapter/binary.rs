@@ -1,8 +1,8 @@
 //! Chooses the binary that a node runs: the user's own, or that of the adapter. It has to be the
 //! release that the adapter names.
 
-use super::program::parts;
-use super::{Adapter, Inner, Program, find, in_full};
+use super::version::parts;
+use super::{Adapter, Inner, Program, find, in_full, releases};
 use crate::text::shown;
 use crate::{Error, Result};
 use std::os::unix::fs::PermissionsExt as _;
@@ -61,7 +61,8 @@ impl Adapter {
     pub fn chooses_binary(&self, variant: &str) -> bool {
         let all = &self.inner.file.variants;
         let change = all.get(variant).or_else(|| all.get(&format!("v{variant}")));
-        change.and_then(|change| change.get("node")?.get("program")).is_some()
+        let Some(change) = change else { return releases::version_in(variant).is_some() };
+        change.get("node").is_some_and(|node| node.get("program").is_some())
     }
 
     /// The binary of a node for which the adapter has this name.

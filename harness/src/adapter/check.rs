@@ -8,11 +8,11 @@
 use super::file::{AdapterFile, NodeFields, StatusFields};
 use super::get;
 use super::package::Package;
-use super::program::numbers;
 use super::request::{RequestSpec, Way};
 use super::template::Templates;
 use super::texts::Template;
-use super::{Admin, extends, tree, variant};
+use super::version::numbers;
+use super::{Admin, extends, releases, tree, variant};
 use crate::system::Operation;
 use crate::{Error, Result, schema};
 use raftq_common::keyword::Keyword;
@@ -100,6 +100,7 @@ pub(super) fn read(
         last = variant::named(&plain, name);
         match last {
             Some((_, change)) => variant::merge(&mut merged, change),
+            None if releases::choose(&plain, &mut merged, name).is_some() => {}
             None => checker.wrong(plain.locate(&["variants"]), "", &variant::unknown(&plain, name)),
         }
     }

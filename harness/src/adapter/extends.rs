@@ -4,7 +4,7 @@
 //! error points into the user's file.
 
 use super::file::AdapterFile;
-use super::{find, tree, variant};
+use super::{find, releases, tree, variant};
 use crate::{Error, Result};
 use raftq_core::yaml::diagnostic::Span;
 use raftq_core::yaml::document::{Node, Value};
@@ -38,6 +38,11 @@ pub(super) fn resolve(written: &Node, source: &Source) -> Result<Node> {
     {
         remove(node, "packages");
     }
+    // Commands and sidecars may start the binary of the nodes, too.
+    let program = |file: &Node| Some(file.get("node")?.get("program")?.as_text()?.to_owned());
+    if let Some((old, new)) = program(&whole).zip(program(written)) {
+        variant::replace_text(&mut whole, &old, &new);
+    }
     variant::merge(&mut whole, written);
     // Merging has applied the nulls in the file's own variants, which have to stay.
     if let Some(Node { value: Value::Map(all), .. }) = variant::get_mut(&mut whole, "variants") {
@@ -60,10 +65,11 @@ fn shipped(what: &str) -> Result<Node> {
     let plain = tree::read(&Source::new(name, text))?;
     let mut merged = plain.clone();
     for wanted in variants {
-        let Some((_, change)) = variant::named(&plain, wanted) else {
-            return Err(Error::new(variant::unknown(&plain, wanted)));
-        };
-        variant::merge(&mut merged, change);
+        match variant::named(&plain, wanted) {
+            Some((_, change)) => variant::merge(&mut merged, change),
+            None => releases::choose(&plain, &mut merged, wanted)
+                .ok_or_else(|| Error::new(variant::unknown(&plain, wanted)))?,
+        }
     }
     Ok(merged)
 }

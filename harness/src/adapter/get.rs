@@ -28,7 +28,12 @@ impl Adapter {
 
     fn sources(&self) -> Origin<'_> {
         let file = &self.inner.file;
-        let has_all = |text: &str| file.node.packages.iter().all(|url| text.contains(url));
+        // Another release of a shipped package has the same sources.
+        let is_in = |url: &str, text: &str| match url.strip_suffix("&locked=false") {
+            Some(url) => url.split_once('?').is_some_and(|(_, sources)| text.contains(sources)),
+            None => text.contains(url) || !url.contains("sources="),
+        };
+        let has_all = |text: &str| file.node.packages.iter().all(|url| is_in(url, text));
         match file.extended() {
             Some(name) if file.extended_text().is_some_and(has_all) => Origin::CompiledIn(name),
             _ => find::sources(self.name(), &self.inner.source.origin),
@@ -105,7 +110,8 @@ impl Adapter {
         let half = PartialDirectory(cache.join(format!("{directory}.half")));
         for package in self.packages() {
             let verb = if package.is_built() { "building" } else { "downloading" };
-            report(&format!("{name}: {verb} {} into {}", package.shown(), cache.display()));
+            let trust = if package.is_pinned() { "" } else { "; the adapter has no checksum" };
+            report(&format!("{name}: {verb} {} into {}{trust}", package.shown(), cache.display()));
             let unpacked =
                 half.begin().and_then(|()| package.unpack(&self.sources(), &half.0, program));
             let new = half.0.join("root").join(program);
@@ -132,15 +138,20 @@ impl Adapter {
     /// How a user gets the binary.
     pub(super) fn advice(&self) -> String {
         let name = self.name();
-        let plain = name.split(':').next().unwrap_or(name);
+        let (plain, variants) = find::split(name);
         if self.packages().any(Package::is_built) {
             format!("`raftq get {name}` builds it")
         } else if self.is_packaged() {
             format!("`raftq get {name}` downloads it")
-        } else if find::shipped().any(|shipped| shipped == plain) {
-            "`make setup build` in the source directory of raftq builds it".to_owned()
-        } else {
+        } else if find::shipped_text(plain).is_none() {
             "install it, or write its path into the adapter".to_owned()
+        } else if let Some(variant) = variants.into_iter().rfind(|it| self.chooses_binary(it)) {
+            format!(
+                "only a make target of raftq provides it, which the comment on `{variant}` in \
+                 adapters/{plain}/adapter.yaml names"
+            )
+        } else {
+            "`make setup build` in the source directory of raftq builds it".to_owned()
         }
     }
 }

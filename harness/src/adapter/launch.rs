@@ -2,6 +2,7 @@
 
 use super::file::NodeCommand;
 use super::image::Image;
+use super::texts::arguments;
 use super::{Adapter, Joining, NodePlace, about, cluster_fields};
 use crate::error::Context as _;
 use crate::process::PWD;
@@ -55,9 +56,8 @@ impl Adapter {
         let args = node.args.iter().chain(&node.more_args).chain(join_args).map(|arg| fill(&arg.0));
         let mut filled = args.collect::<Result<Vec<_>>>()?;
         let of_settings = self.apply_settings(&context, &mut filled)?;
-        // No argument can contain a NUL, so a loop can end each of several with one.
-        let args = filled.iter().flat_map(|it| it.strip_suffix('\0').unwrap_or(it).split('\0'));
-        let args = first.iter().map(String::as_str).chain(args);
+        let filled = arguments(&filled);
+        let args = first.iter().chain(&filled).map(String::as_str);
         let args = args.chain(self.extra.iter().map(String::as_str));
         let data = &nodes[i].data;
         let files = node.files.iter().map(|(name, text)| Ok((data.join(name), fill(&text.0)?)));
@@ -153,8 +153,8 @@ impl Adapter {
             Err(Failure::NotDone(why) | Failure::Unknown(why)) => return Err(Error::new(why)),
         }
         let fill = |text: &str| self.inner.fill(text, fields);
-        let mut words: Vec<_> =
-            command.command.iter().map(|it| fill(&it.0)).collect::<Result<_>>()?;
+        let words = command.command.iter().map(|it| fill(&it.0)).collect::<Result<Vec<_>>>()?;
+        let mut words = arguments(&words);
         if self.inner.file.node.image.is_none() {
             let program = self.inner.program(&words[0])?;
             words[0] = std::path::absolute(&program).unwrap_or(program).display().to_string();

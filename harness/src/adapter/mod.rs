@@ -11,6 +11,7 @@
 //! tree      the YAML text with the position of every value
 //! variant   named changes that are merged into the file
 //! extends   a file that changes a shipped adapter
+//! releases  versions of a system that its adapter does not list
 //! check     reports all errors of a file at once
 //! find      finds adapters and binaries
 //! trust     whether another user controls a file that was found
@@ -35,7 +36,7 @@
 //! preflight shows before any fault that requests have their effect
 //! session   the requests of one client to one node; down: the nodes that get none
 //! status    what a node reports about itself, or shows by taking a write
-//! binary    chooses the binary of a node; program: its path and version
+//! binary    chooses the binary of a node; version: its path and version
 //! admin     requests about the cluster itself: its members, its leader, its snapshots
 //! connect   the user's credentials; login: requests with them; access: whether nodes take them
 //! members   finds the members of a running cluster
@@ -68,8 +69,8 @@ mod paths;
 mod portable;
 mod ports;
 mod preflight;
-mod program;
 mod protos;
+mod releases;
 mod request;
 mod request_id;
 mod response;
@@ -88,6 +89,7 @@ mod trust;
 mod unmatched;
 mod url;
 mod variant;
+mod version;
 mod workdir;
 
 use crate::error::Context as _;
@@ -121,7 +123,6 @@ pub use members::{Member, Resolve, gives_up_tls, is_same_place, place_at};
 pub use paths::{Explains, NotFound};
 pub use portable::Portable;
 pub use preflight::{EarlierData, Preflight};
-pub use program::Program;
 pub use protos::Protos;
 pub(crate) use request_id::REPEATED_ID;
 pub use running::{FAILOVER_WITHIN, Harm, HealthReport, Inspector, ListedMember};
@@ -130,6 +131,7 @@ pub use settings::ChosenSettings;
 pub use status::LeaderSource;
 pub use tls::tls_builder;
 pub use unmatched::Unmatched;
+pub use version::Program;
 
 /// The location of one node of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

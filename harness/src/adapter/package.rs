@@ -25,6 +25,8 @@ pub(super) struct Package<'t> {
     checksums: Option<&'t str>,
     /// The binary in the package. Without it, the whole package is kept.
     file: Option<&'t str>,
+    /// Whether a build uses the `go.mod`, `go.sum` or `jars.sha256` among its sources.
+    is_locked: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -69,7 +71,7 @@ impl<'t> Package<'t> {
         let mut take = |key: &str| {
             Some(qualifiers.swap_remove(qualifiers.iter().position(|it| it.0 == key)?).1)
         };
-        let checksums = take("checksum");
+        let (checksums, locked) = (take("checksum"), take("locked"));
         let is_url = |url: &&str| url.starts_with("https://") || url.starts_with("http://");
         let source = match (kind, version, file, checksums) {
             ("deb/debian", None, None, None) => Source::Debian(take("with")),
@@ -92,8 +94,47 @@ impl<'t> Package<'t> {
         let parts = |text: Option<&'t str>, at| text.into_iter().flat_map(move |it| it.split(at));
         let paths = parts(paths, ',').chain(file).chain([name]).flat_map(|path| path.split('/'));
         let mut names = parts(names, ',').chain(paths).chain(version);
+        let is_locked = match (locked, source) {
+            (None, _) => true,
+            (Some("false"), Source::Built(..)) => false,
+            _ => return None,
+        };
+        let version = version.unwrap_or_default();
         (qualifiers.is_empty() && names.all(is_name) && parts(checksums, ',').all(is_checksum))
-            .then(|| Self { source, name, version: version.unwrap_or_default(), checksums, file })
+            .then_some(Self { source, name, version, checksums, file, is_locked })
+    }
+
+    pub(super) const fn name(self) -> &'t str {
+        self.name
+    }
+
+    pub(super) const fn version(self) -> &'t str {
+        self.version
+    }
+
+    /// The URL of another version, without checksums. `None` if its source has only one.
+    pub(super) fn at_version(self, new: &str) -> Option<String> {
+        let Self { name, version, file, .. } = self;
+        Some(match self.source {
+            Source::PyPi => format!("pkg:pypi/{name}@{new}#{}", file?.replace(version, new)),
+            Source::CondaForge(_) => format!("pkg:conda/{name}@{new}"),
+            Source::Built(Tool::Go, sources) => {
+                format!("pkg:golang/{name}@v{new}?sources={sources}&locked=false")
+            }
+            Source::Built(Tool::Maven, sources) => {
+                format!("pkg:maven/{name}@{new}?sources={sources}&locked=false")
+            }
+            Source::Debian(_) | Source::Release(_) => return None,
+        })
+    }
+
+    /// Whether the adapter fixes what is downloaded, or apt checks a signature.
+    pub(super) const fn is_pinned(self) -> bool {
+        match self.source {
+            Source::Debian(_) => true,
+            Source::Built(..) => self.is_locked,
+            _ => self.checksums.is_some(),
+        }
     }
 
     pub(super) fn shown(self) -> String {
@@ -116,7 +157,8 @@ impl<'t> Package<'t> {
     pub(super) fn project(self, origin: &Origin<'_>) -> Result<Option<Project<'t>>> {
         let Source::Built(tool, list) = self.source else { return Ok(None) };
         let sources = Sources::read(origin, list)?;
-        Ok(Some(Project { tool, dependency: self.name, version: self.version, sources }))
+        let Self { name, version, is_locked, .. } = self;
+        Ok(Some(Project { tool, dependency: name, version, sources, is_locked }))
     }
 
     /// Downloads it, and unpacks or builds it. The binary is then at `program` in `root`.
@@ -263,6 +305,8 @@ mod tests {
             "pkg:maven/kv@1?sources=server",
             "pkg:deb/debian/ovs?with=-y",
             "pkg:conda/vault",
+            "pkg:conda/vault@2?locked=false",
+            "pkg:maven/org.a/kv@1?sources=server&locked=no",
             "pkg:conda/vault@2?channel=other",
             "pkg:generic/kv@1?download_url=https://a/b",
             &format!("pkg:generic/kv@1?download_url=-o/etc/passwd&{sum}"),

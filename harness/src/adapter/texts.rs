@@ -47,3 +47,10 @@ impl<'de> Deserialize<'de> for DurationText {
         duration::parse(&text).map(Self).map_err(serde::de::Error::custom)
     }
 }
+
+/// The arguments in the filled items of a list. None can contain a NUL, so a loop in one item can
+/// end each of several with one.
+pub(super) fn arguments(items: &[String]) -> Vec<String> {
+    let all = items.iter().flat_map(|item| item.strip_suffix('\0').unwrap_or(item).split('\0'));
+    all.map(String::from).collect()
+}

@@ -106,6 +106,15 @@ fn put_over(old: &mut Node, change: &Node) {
     }
 }
 
+/// Replaces a text wherever a value has it.
+pub(super) fn replace_text(tree: &mut Node, old: &str, new: &str) {
+    match &mut tree.value {
+        Value::Scalar { text, .. } => *text = text.replace(old, new),
+        Value::List(items) => items.iter_mut().for_each(|item| replace_text(item, old, new)),
+        Value::Map(all) => all.iter_mut().for_each(|(_, value)| replace_text(value, old, new)),
+    }
+}
+
 pub(super) fn get_mut<'t>(tree: &'t mut Node, key: &str) -> Option<&'t mut Node> {
     let Value::Map(entries) = &mut tree.value else { return None };
     entries.iter_mut().find(|(own, _)| own.text == key).map(|(_, value)| value)

@@ -14,6 +14,16 @@ const SUCCESS: &str = "exit status: 0";
 const FOREGROUND: &str =
     "start it without `&`, and without an option such as --daemon, in `node` of the adapter";
 
+/// What a node needs that moves a file into its data directory.
+const OTHER_FILE_SYSTEM: &str = "; it may have renamed a temporary file into its data directory, which raftq keeps on a file \
+     system of its own. Put such files there, too: `env: { TMPDIR: '{{ node.data }}' }` in `node` \
+     of the adapter, or -Djava.io.tmpdir for a JVM";
+
+/// Whether a log has the error `EXDEV`.
+fn has_crossed_devices(log: &str) -> bool {
+    log.to_lowercase().contains("cross-device link")
+}
+
 impl Cluster {
     /// The error for a node that has exited with the status `how` while a leader was awaited.
     pub(super) fn exited(&self, i: usize, how: &str) -> Error {
@@ -22,6 +32,7 @@ impl Cluster {
         let is_silent = tail.lines().all(|line| line.trim_start().starts_with(NOTE));
         let help = match program.and_then(|it| Some((self.adapter.too_old(&it)?, it.path))) {
             Some((why, path)) => format!("; {path}: {why}"),
+            None if has_crossed_devices(&tail) => OTHER_FILE_SYSTEM.into(),
             None if how != SUCCESS => String::new(),
             None if is_silent => format!("; the program must stay in the foreground: {FOREGROUND}"),
             None => format!(
@@ -41,6 +52,7 @@ impl Cluster {
             _ => leads(0) && !self.roles.follows(i, 0),
         };
         if !error.is_interruption()
+            && !has_crossed_devices(&error.message)
             && !self.adapter.first_starts_alone()
             && self.state(0) == NodeState::Running
             && (1..self.size()).any(has_failed)

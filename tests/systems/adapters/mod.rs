@@ -39,7 +39,7 @@ fn run(directory: &Scratch, scenario: &str, env: &[(&str, String)]) -> (Option<i
     let (file, out) = (directory.path().join("s.yaml"), directory.path().join("run"));
     fs::write(&file, scenario).expect("a scenario");
     let mut command = Command::new(RAFTQ);
-    command.arg("run").arg(file).arg("--out").arg(out).current_dir(root());
+    command.args(["run", "--verbose"]).arg(file).arg("--out").arg(out).current_dir(root());
     let output = command.envs(env.iter().map(|(name, value)| (name, value))).output();
     let Output { status, stdout, stderr } = output.expect("raftq runs");
     let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
@@ -69,9 +69,14 @@ fn programs(directory: &Path) -> PathBuf {
 #[test]
 fn the_examples_of_the_document_work_as_they_stand_there() {
     let examples = examples();
-    let [http, members, commands, driver] = examples.as_slice() else {
-        panic!("four examples, not {}", examples.len());
+    let [http, extension, members, commands, driver] = examples.as_slice() else {
+        panic!("five examples, not {}", examples.len());
     };
+    let directory = Scratch::new("rqunit").expect("a directory");
+    let file = directory.path().join("mine.yaml");
+    fs::write(&file, extension).expect("an adapter");
+    let linted = Command::new(RAFTQ).arg("lint").arg(file).output().expect("raftq runs");
+    assert!(linted.status.success(), "{linted:?}");
     let (beside, admin) = members.split_once("\nadmin:\n").expect("calls about the cluster");
     let join_args = beside.lines().find(|line| line.contains("join_args")).expect("a line");
     let whole = http.replace("  start_within:", &format!("{join_args}\n  start_within:"));

@@ -9,7 +9,35 @@ use std::process::Command;
 const OLDEST: &str = "1.16";
 
 pub(super) fn build(project: &Project<'_>, work: &Path, binary: &Path) -> Result<()> {
-    let Project { dependency, version, sources, .. } = project;
+    let go = || {
+        let mut go = Command::new("go");
+        go.current_dir(work).envs([("GOWORK", "off"), ("GO111MODULE", "on")]);
+        // The binary runs here, whatever else the user builds for.
+        go.env("GOOS", "linux").env_remove("GOARCH");
+        go.env("CGO_ENABLED", std::env::var_os("CGO_ENABLED").unwrap_or_else(|| "0".into()));
+        go
+    };
+    if project.is_locked {
+        // In the module, a Go that is allowed to download a later one answers as that one.
+        require("Go", &oldest_go(project)?, go().arg("version"))?;
+    } else {
+        // The dependencies of another release would be mixed with those of this one.
+        for file in ["go.mod", "go.sum"] {
+            let _ = std::fs::remove_file(work.join(file));
+        }
+        require("Go", OLDEST, go().arg("version"))?;
+        run(go().args(["mod", "init", "server"]))?;
+        let wanted = format!("{}@{}", project.dependency, project.version);
+        run(go().args(["get", &wanted]))?;
+        // With both, it fails if another import needs a later release.
+        run(go().args(["get", ".", &wanted]))?;
+    }
+    let options = ["build", "-mod=readonly", "-trimpath", "-ldflags=-s -w", "-o"];
+    run(go().args(options).arg(binary)).map(drop)
+}
+
+/// The Go that `go.mod` needs. Fails if that has another release than the package.
+fn oldest_go(Project { dependency, version, sources, .. }: &Project<'_>) -> Result<String> {
     let module = sources.text("go.mod")?;
     let lines = || module.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
     if !lines().any(|words| words.windows(2).any(|pair| pair == [*dependency, *version])) {
@@ -19,16 +47,5 @@ pub(super) fn build(project: &Project<'_>, work: &Path, binary: &Path) -> Result
         )));
     }
     let least = lines().find_map(|words| words.strip_prefix(&["go"])?.first().copied());
-    let go = || {
-        let mut go = Command::new("go");
-        go.current_dir(work).envs([("GOWORK", "off"), ("GO111MODULE", "on")]);
-        // The binary runs here, whatever else the user builds for.
-        go.env("GOOS", "linux").env_remove("GOARCH");
-        go.env("CGO_ENABLED", std::env::var_os("CGO_ENABLED").unwrap_or_else(|| "0".into()));
-        go
-    };
-    // In the module, a Go that is allowed to download a later one answers as that one.
-    require("Go", least.unwrap_or(OLDEST), go().arg("version"))?;
-    let options = ["build", "-mod=readonly", "-trimpath", "-ldflags=-s -w", "-o"];
-    run(go().args(options).arg(binary)).map(drop)
+    Ok(least.unwrap_or(OLDEST).to_owned())
 }

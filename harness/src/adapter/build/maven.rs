@@ -103,7 +103,8 @@ fn verify(project: &Project<'_>, lib: &Path) -> Result<Vec<String>> {
         let entry = entry.context(failed)?;
         let name = entry.file_name().to_string_lossy().into_owned();
         let sum = sha256(&fs::read(entry.path()).context(failed)?);
-        if known.lines().any(|line| line.split_whitespace().eq([&sum, &name])) {
+        let is_known = known.lines().any(|line| line.split_whitespace().eq([&sum, &name]));
+        if is_known || !project.is_locked {
             jars.push(name);
         } else {
             unknown.push((name, sum));

@@ -9,7 +9,7 @@ mod maven;
 mod sources;
 
 use super::cache::make;
-use super::program::numbers;
+use super::version::numbers;
 use crate::error::Context as _;
 use crate::{Error, Result};
 use std::fs::{self, DirBuilder};
@@ -45,6 +45,8 @@ pub(super) struct Project<'t> {
     pub(super) dependency: &'t str,
     pub(super) version: &'t str,
     pub(super) sources: Sources,
+    /// Whether the sources fix each dependency. Otherwise the tool chooses them.
+    pub(super) is_locked: bool,
 }
 
 impl Project<'_> {

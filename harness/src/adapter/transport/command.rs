@@ -7,6 +7,7 @@
 
 use super::{Call, Transport, not_sent};
 use crate::adapter::response::RawResponse;
+use crate::adapter::texts::arguments;
 use crate::clock::Deadline;
 use crate::process::{PWD, start_bound};
 use crate::system::Failure;
@@ -30,7 +31,7 @@ pub(super) struct Run;
 
 impl Transport for Run {
     fn call(&mut self, call: &Call<'_>) -> Result<RawResponse, Failure> {
-        let words = call.words(call.spec.command.as_ref())?;
+        let words = arguments(&call.words(call.spec.command.as_ref())?);
         let stdin = call.spec.stdin.as_ref().map(|it| call.fill(it)).transpose()?;
         let (program, args) = words.split_first().expect("checked when it was read");
         let mut command = Command::new(call.node.adapter.program(program).map_err(not_sent)?);

@@ -6,6 +6,7 @@ use crate::Result;
 use crate::adapter::Inner;
 use crate::adapter::file::DriverFields;
 use crate::adapter::response::RawResponse;
+use crate::adapter::texts::arguments;
 use crate::clock::Deadline;
 use crate::error::Context as _;
 use crate::system::Failure;
@@ -101,9 +102,10 @@ impl DriverCalls {
         let fill = |text: &str| self.adapter.fill(text, call.fields);
         let program = fill(&fields.program.0).context(|| "driver.program".into())?;
         let env = fields.env.iter().map(|(name, text)| Ok((name.clone(), fill(&text.0)?)));
+        let args = fields.args.iter().map(|arg| fill(&arg.0)).collect::<Result<Vec<_>>>()?;
         Ok(Start {
             program: self.adapter.program(&program)?,
-            args: fields.args.iter().map(|arg| fill(&arg.0)).collect::<Result<_>>()?,
+            args: arguments(&args),
             env: env.collect::<Result<_>>()?,
             directory: call.node.directory.clone(),
             hello: json!({

@@ -225,7 +225,11 @@ fn silent(error: &ureq::Error) -> Failure {
         Some(why) => {
             format!("the certificate of the node was rejected ({why}): see `tls` in the adapter")
         }
-        None => error.to_string(),
+        None => match error {
+            ureq::Error::Timeout(ureq::Timeout::Connect) => "timeout while connecting".into(),
+            ureq::Error::Timeout(_) => "timeout without a response".into(),
+            _ => error.to_string(),
+        },
     };
     if surely_not_sent(error) { Failure::NotDone(why) } else { Failure::Unknown(why) }
 }
