@@ -1,10 +1,10 @@
 //! The text of a description, from the shapes of the messages in a capture.
 
-use super::roles::{self, Fields};
+use super::roles::{Fields, Guesses, Roles};
 use super::samples::{Leaf, Sample};
 use super::shapes::{Selector, Shape};
-use super::terms;
 use raftq_core::wire::Kind;
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
@@ -169,15 +169,18 @@ pub(super) fn kinds(selector: &Selector, shapes: &[Shape], calls: &BTreeSet<&str
     }
 }
 
-/// Guesses the fields of each kind. A shape without a term is not taken for Raft.
-pub(super) fn sections(shapes: &mut [Shape]) -> Sections {
-    // Appends are the most, so they show best which numbers are terms.
-    shapes.sort_by_key(|it| (it.kind != Kind::Append, std::cmp::Reverse(it.samples.len())));
-    let (likely, mut terms) = (terms::find(shapes), BTreeSet::new());
-    let find = |it: &Shape| {
-        (it.kind != Kind::Other).then(|| roles::find(it, likely.get(&it.kind).copied(), &mut terms))
-    };
-    let found: Vec<_> = shapes.iter().map(find).collect();
+/// Finds the fields of each kind. A shape without a term is not taken for Raft.
+pub(super) fn sections(shapes: &mut [Shape]) -> (Sections, Guesses) {
+    let order =
+        |it: &Shape| (it.kind != Kind::Append, it.kind.is_response(), Reverse(it.samples.len()));
+    shapes.sort_by_key(order);
+    let of = |kind| shapes.iter().find(|it| it.kind == kind).map_or_default(|it| &*it.samples);
+    let mut roles = Roles::new(of);
+    let mut found = Vec::new();
+    for Shape { kind, samples, .. } in &*shapes {
+        found.push((*kind != Kind::Other).then(|| roles.find(*kind, samples)));
+    }
+    let guesses = roles.guesses;
     let mut sections = Sections::new();
     for (shape, fields) in shapes.iter_mut().zip(found) {
         let has_term = |all: &Fields| all.iter().any(|it| it.0 == "term");
@@ -187,7 +190,7 @@ pub(super) fn sections(shapes: &mut [Shape]) -> Sections {
         }
     }
     shapes.sort_by(|a, b| (a.kind, &a.name).cmp(&(b.kind, &b.name)));
-    sections
+    (sections, guesses)
 }
 
 pub(super) fn text(sections: &Sections) -> String {
@@ -203,6 +206,14 @@ pub(super) fn text(sections: &Sections) -> String {
         }
     }
     text
+}
+
+/// The key `guessed`, with the reason for each of its words.
+pub(super) fn guessed(guesses: &Guesses) -> String {
+    let reasons = guesses.iter().map(|(word, why)| format!("# `{word}` is a guess: {why}\n"));
+    let words = Vec::from_iter(guesses.keys().copied()).join(", ");
+    let key = (!guesses.is_empty()).then(|| format!("guessed: [{words}]\n"));
+    reasons.chain(key).collect()
 }
 
 /// The shapes, each with an example.

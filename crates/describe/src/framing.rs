@@ -28,6 +28,8 @@ struct Start {
     /// Where its segments end.
     ends: Vec<usize>,
     is_whole: bool,
+    /// Whether its sender has accepted the connection.
+    is_acceptor: bool,
 }
 
 #[derive(Debug)]
@@ -35,6 +37,7 @@ struct Collector {
     starts: Arc<Mutex<Vec<Start>>>,
     places: [Option<usize>; 2],
     is_whole: bool,
+    dialler: Option<Way>,
 }
 
 impl Decoder for Collector {
@@ -42,7 +45,8 @@ impl Decoder for Collector {
         let mut starts = self.starts.lock().unwrap_or_else(PoisonError::into_inner);
         let place = *self.places[way.index()].get_or_insert(starts.len());
         if place == starts.len() && place < DIRECTIONS_MAX {
-            starts.push(Start { is_whole: self.is_whole, ..Start::default() });
+            let (is_whole, is_acceptor) = (self.is_whole, self.dialler == Some(way.other()));
+            starts.push(Start { is_whole, is_acceptor, ..Start::default() });
         }
         if let Some(start) = starts.get_mut(place).filter(|start| start.bytes.len() < BYTES_MAX) {
             start.bytes.extend(bytes);
@@ -98,6 +102,24 @@ impl Length {
         Some((self.at + self.len, to_usize(value).checked_add(self.uncounted)?))
     }
 
+    /// The body of a frame, if a length with a fixed size is in a header of this size.
+    fn body(self, frame: &[u8], header: usize) -> Option<&[u8]> {
+        frame.get(if self.len == 0 { self.measure(frame)?.0 } else { header }..)
+    }
+
+    /// The keys of its framing.
+    fn keys(self, header: usize) -> String {
+        if self.len == 0 {
+            return "length: varint".into();
+        }
+        let order = if self.is_little { "le" } else { "be" };
+        let field = format!("u{}{order}@{}", self.len * 8, self.at);
+        match header - self.uncounted {
+            0 => format!("header: {header}, length: {field}"),
+            less => format!("header: {header}, length: {{ field: {field}, add: -{less} }}"),
+        }
+    }
+
     /// The frames from an offset on, and how many of them end with a segment.
     fn frames(self, start: &Start, mut at: usize) -> (Vec<&[u8]>, usize) {
         let (mut frames, mut aligned) = (Vec::new(), 0);
@@ -151,7 +173,11 @@ fn with_length(starts: &[Start]) -> Option<String> {
         return None;
     }
     let found: Vec<_> = starts.iter().map(|start| (start, length.best_frames(start))).collect();
-    let frames: Vec<&[u8]> = found.iter().flat_map(|(_, (frames, ..))| frames.clone()).collect();
+    // The first frame of a direction may be a greeting.
+    let frames = found.iter().flat_map(|(_, (frames, ..))| frames.iter().skip(1).copied());
+    let firsts = found.iter().filter_map(|(_, (frames, ..))| frames.first().copied());
+    let mut frames = Vec::from_iter(frames);
+    frames.extend(firsts.filter(|_| found.iter().all(|(_, (frames, ..))| frames.len() < 3)));
     let first =
         found.iter().find(|(start, (_, aligned, at))| start.is_whole && *aligned > 1 && *at > 0);
     let preamble = first.map_or(String::new(), |(start, (.., at))| {
@@ -161,21 +187,36 @@ fn with_length(starts: &[Start]) -> Option<String> {
             format!(", preamble: {at}")
         }
     });
-    if length.len == 0 {
-        return Some(format!("{{ length: varint{preamble} }}"));
-    }
-    let least = length.uncounted.max(length.at + length.len);
-    let has_body = |header: &usize| {
-        let bodies: Vec<&[u8]> = frames.iter().filter_map(|frame| frame.get(*header..)).collect();
-        format_of(&bodies) != Format::Fixed
+    let format = |header: usize| {
+        format_of(&Vec::from_iter(frames.iter().filter_map(|frame| length.body(frame, header))))
     };
+    let least = length.uncounted.max(length.at + length.len);
+    let has_body = |header: &usize| length.len > 0 && format(*header) != Format::Fixed;
     let header = (least..=least + OFFSET_MAX).find(has_body).unwrap_or(least);
-    let mut field =
-        format!("u{}{}@{}", length.len * 8, if length.is_little { "le" } else { "be" }, length.at);
-    if header != length.uncounted {
-        field = format!("{{ field: {field}, add: -{} }}", header - length.uncounted);
-    }
-    Some(format!("{{ header: {header}, length: {field}{preamble} }}"))
+    let (keys, format) = (length.keys(header), format(header));
+    let greets = |is_acceptor: bool| {
+        let own = found.iter().filter(|(it, _)| it.is_whole && it.is_acceptor == is_acceptor);
+        let mut firsts = own.filter_map(|(_, (frames, _, at))| frames.first().filter(|_| *at == 0));
+        let is_other = |body: &[u8]| !body.is_empty() && format_of(&[body]) != format;
+        format != Format::Fixed && firsts.any(|it| length.body(it, header).is_some_and(is_other))
+    };
+    let greeting = format!(", preamble: {{ {keys} }}");
+    let preamble = if preamble.is_empty() && greets(false) { &greeting } else { &preamble };
+    let responses = greets(true).then(|| format!(", responses: {{ {keys}{greeting} }}"));
+    Some(format!("{{ {keys}{preamble}{} }}", responses.unwrap_or_default()))
+}
+
+/// The offsets of the length in the header of a framing that [`recognize`] has returned.
+pub(super) fn length_bytes(framing: &str) -> std::ops::Range<usize> {
+    let range = || {
+        let (before, after) = framing.split_once('@')?;
+        let bits: usize =
+            before.rsplit_once('u')?.1.trim_end_matches(['b', 'l', 'e']).parse().ok()?;
+        let at: usize = after.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok()?;
+        Some(at..at + bits / 8)
+    };
+    // A header that is no such field is a varint.
+    range().unwrap_or(0..4)
 }
 
 /// Whether a direction begins with the definition of a struct, after the length of that.
@@ -190,10 +231,11 @@ fn is_resp(bytes: &[u8]) -> bool {
     lines.filter(|it| matches!(it, [b'*' | b'$' | b'+' | b':', .., b'\r', b'\n'])).count() >= 3
 }
 
-/// Returns `framing` as it is written in a description.
-pub(super) fn recognize(recording: &Recording) -> Result<String, Error> {
+/// Returns `framing` as it is written in a description, or else what was seen. It fails if nothing
+/// can be read.
+pub(super) fn recognize(recording: &Recording) -> Result<Result<String, String>, Error> {
     if recording.is_udp {
-        return Ok("udp".into());
+        return Ok(Ok("udp".into()));
     }
     let starts = Arc::<Mutex<Vec<Start>>>::default();
     let own = Arc::clone(&starts);
@@ -202,6 +244,7 @@ pub(super) fn recognize(recording: &Recording) -> Result<String, Error> {
             starts: Arc::clone(&own),
             places: [None; 2],
             is_whole: connection.whole,
+            dialler: connection.dialler,
         })
     };
     let mut reader = recording.reader(Protocol::of(collector));
@@ -244,21 +287,12 @@ pub(super) fn recognize(recording: &Recording) -> Result<String, Error> {
                     their start on and give their secrets with --key-log";
         return Err(Error::input_with_hint("no readable bytes were captured", hint));
     } else {
-        return with_length(&starts).ok_or_else(|| {
-            let first = starts
-                .iter()
-                .max_by_key(|start| start.bytes.len())
-                .map(|it| &it.bytes[..it.ends[0].min(64)]);
-            Error::input_with_hint(
-                format!(
-                    "the framing is not recognized; a connection begins with `{}`",
-                    first.unwrap_or_default().escape_ascii()
-                ),
-                HINT,
-            )
-        });
+        let longest = starts.iter().max_by_key(|start| start.bytes.len());
+        let first = longest.map_or_default(|it| &it.bytes[..it.ends[0].min(64)]).escape_ascii();
+        let why = format!("the framing is not recognized; a connection begins with `{first}`");
+        return Ok(with_length(&starts).ok_or(why));
     };
-    Ok(word.to_owned())
+    Ok(Ok(word.to_owned()))
 }
 
 #[cfg(test)]
@@ -269,7 +303,7 @@ mod tests {
     fn among_frames_of_one_size_a_type_is_not_taken_for_the_length() {
         let frame = [1, 0, 0, 0, 4, 0x93, 2, 1, 3];
         let ends = (1..=20).map(|count| count * frame.len()).collect();
-        let start = Start { bytes: frame.repeat(20), ends, is_whole: true };
+        let start = Start { bytes: frame.repeat(20), ends, is_whole: true, is_acceptor: false };
         assert_eq!(with_length(&[start]).as_deref(), Some("{ header: 5, length: u32be@1 }"));
     }
 }

@@ -7,8 +7,10 @@
 //! samples.rs    the frames of a capture, each as a list of fields
 //! shapes.rs     sorts them by their kind; names.rs: what a name says about that
 //! roles.rs      which field is the term, the commit index and so on
+//! fields.rs     the fields of a kind that have no role yet
+//! choice.rs     chooses among the readings of a field, by their scores
+//! terms.rs      the scores of terms and votes; positions.rs: those of indexes
 //! content.rs    which fields of an entry are its content
-//! terms.rs      which field is the term, if fields have no names
 //! draft.rs      the text of a description
 //! proof.rs      whether its fields behave as those of Raft
 //! proposal.rs   chooses a protocol that passes that
@@ -16,11 +18,14 @@
 
 #![cfg_attr(not(test), warn(clippy::cast_possible_truncation))]
 
+mod choice;
 mod content;
 pub mod decode;
 mod draft;
+mod fields;
 mod framing;
 mod names;
+mod positions;
 mod proof;
 pub mod proposal;
 pub mod recording;

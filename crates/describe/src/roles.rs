@@ -1,10 +1,13 @@
-//! Finds which field of a kind of message is its term, its commit index and so on: by its name, and
-//! where fields have numbers for names, by how their values change.
+//! Finds which field of each kind of message is its term, its commit index and so on: by its name,
+//! or else by how its values behave on the whole capture.
 
+use super::choice::{Choice, Score};
 use super::content;
+use super::fields::{FreeFields, each, is_own};
 use super::names::{has, last_step, plain};
+use super::positions::Appends;
 use super::samples::{ITEM, Leaf, Sample};
-use super::shapes::Shape;
+use super::terms::{self, Requests};
 use raftq_core::wire::Kind;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,119 +15,210 @@ use std::collections::{BTreeMap, BTreeSet};
 /// has a second choice.
 pub(super) type Fields = Vec<(&'static str, String)>;
 
-/// Words in the names of fields that are about something other than the sender.
-const NOT_OWN: [&str; 6] = ["prev", "last", "commit", "request", "conflict", "match"];
+/// The words of `guessed`, each with the first reason.
+pub(super) type Guesses = BTreeMap<&'static str, String>;
 
-struct Finder<'s> {
-    samples: &'s [Sample],
-    /// The fields that have no role yet, the shortest paths first.
-    free: Vec<&'s str>,
-    has_names: bool,
+/// What is known of the kinds that others are compared with, and what was guessed so far.
+#[derive(Default)]
+pub(super) struct Roles<'s> {
+    votes: Option<Requests<'s>>,
+    appends: Option<Appends<'s>>,
+    /// The paths of the previous index and term in those.
+    previous: Option<[&'s str; 2]>,
+    /// The requests of each kind.
+    requests: BTreeMap<Kind, Requests<'s>>,
+    pub(super) guesses: Guesses,
 }
 
-impl<'s> Finder<'s> {
-    fn leaves(&self, path: &'s str) -> impl Iterator<Item = &'s Leaf> {
-        self.samples.iter().filter_map(move |sample| sample.fields.get(path))
-    }
+fn named_terms<'s>(fields: &FreeFields<'s>) -> Vec<&'s str> {
+    let names = ["term", "currentterm", "leaderterm", "candidateterm", "epoch"];
+    let own = fields.all_named(|path| is_own(path, &names));
+    let others = ["prev", "last", "log", "conflict", "commit"];
+    let similar = fields.all_named(|it| has(&last_step(it), &["term"]) && !has(it, &others));
+    own.into_iter().chain(similar).take(1).collect()
+}
 
-    fn is_number(&self, path: &'s str) -> bool {
-        let is_small = |leaf: &Leaf| matches!(leaf, Leaf::Null | Leaf::Number(0..0xffff_ffff));
-        self.leaves(path).all(is_small)
-            && self.samples.iter().any(|it| self.has_names || it.number(path) > 0)
+/// The terms of vote requests and appends, given these and the responses to appends. Unless
+/// `trusts_names`, named fields have to behave as terms, too.
+pub(super) fn terms_of(all: [&[Sample]; 3], trusts_names: bool) -> Option<Choice<[&str; 2]>> {
+    let fields = all.map(FreeFields::of);
+    let named = fields.each_ref().map(named_terms);
+    if let ([vote], [append], true) = (&named[0][..], &named[1][..], trusts_names) {
+        return Some(Choice::named([vote, append]));
     }
+    let paths: [_; 3] = std::array::from_fn(|i| match named[i].first() {
+        Some(only) => vec![*only],
+        None => fields[i].numbers(),
+    });
+    terms::choose([(all[0], &paths[0]), (all[1], &paths[1])], (all[2], &paths[2]))
+}
 
-    fn take(&mut self, path: Option<&'s str>) -> Option<&'s str> {
-        self.free.retain(|own| Some(*own) != path);
-        path
-    }
-
-    /// Takes the first field outside of lists whose name fits.
-    fn named(&mut self, fits: impl Fn(&str) -> bool) -> Option<&'s str> {
-        let path = self
-            .free
-            .iter()
-            .copied()
-            .find(|path| self.has_names && !path.contains(ITEM) && fits(path));
-        self.take(path)
-    }
-
-    /// Takes the number with the highest score, if fields have no names.
-    fn best<S: Ord>(&mut self, score: impl Fn(&str) -> Option<S>) -> Option<&'s str> {
-        let numbers = self
-            .free
-            .iter()
-            .copied()
-            .rev()
-            .filter(|path| !self.has_names && !path.contains("u8@") && self.is_number(path));
-        let path = numbers
-            .filter_map(|path| Some((score(path)?, path)))
-            .max_by(|a, b| a.0.cmp(&b.0))
-            .map(|it| it.1);
-        // In a fixed layout, the numbers that overlap it are none.
-        let offset = |path: &str| path.split_once('@').and_then(|it| it.1.parse::<usize>().ok());
-        if let Some(own) = path.and_then(offset) {
-            self.free.retain(|other| offset(other).is_none_or(|at| at.abs_diff(own) >= 8));
+impl<'s> Roles<'s> {
+    /// Begins with the terms of elections.
+    pub(super) fn new(of: impl Fn(Kind) -> &'s [Sample]) -> Self {
+        let leading = if of(Kind::Append).is_empty() { Kind::Heartbeat } else { Kind::Append };
+        let all = [of(Kind::VoteRequest), of(leading), leading.response().map_or_default(&of)];
+        let mut roles = Self::default();
+        if let Some([vote, append]) = roles.keep("term", leading, terms_of(all, true)) {
+            roles.votes = Some(Requests { samples: all[0], term: vote });
+            let all = Requests { samples: all[1], term: append };
+            roles.appends = Some(Appends { all, list: None });
         }
-        self.take(path)
+        roles
     }
 
-    /// A field that is left out when it is 0 gets a default.
-    fn written(&self, path: &'s str) -> String {
-        let is_there = |it: &Sample| {
-            it.fields
-                .iter()
-                .any(|(own, leaf)| own == path || (*leaf == Leaf::Null && path.starts_with(own)))
+    fn guess(&mut self, word: &'static str, kind: Kind, why: &str) {
+        self.guesses.entry(word).or_insert_with(|| format!("in {}, {why}", kind.word()));
+    }
+
+    fn keep<T>(&mut self, word: &'static str, kind: Kind, choice: Option<Choice<T>>) -> Option<T> {
+        let Choice { best, doubt } = choice?;
+        doubt.inspect(|why| self.guess(word, kind, why));
+        Some(best)
+    }
+
+    /// The fields of a shape. Appends have to come first, and requests before their responses.
+    pub(super) fn find(&mut self, kind: Kind, samples: &'s [Sample]) -> Fields {
+        let mut own = FreeFields::of(samples);
+        let term = self.term(kind, &mut own);
+        if let Some(term) = term {
+            self.requests.entry(kind).or_insert(Requests { samples, term });
+        }
+        let leaders = ["leaderid", "leader", "leadername", "candidateid", "candidate", "nodeid"];
+        let is_leader = |it: &str| is_own(it, &leaders) || is_own(it, &["candidatename"]);
+        let from = own.named(|it| is_own(it, &["from", "src", "source", "sender"]));
+        let from = from.or_else(|| own.named(|it| !kind.is_response() && is_leader(it)));
+        let to = own.named(|it| is_own(it, &["to", "dest", "dst", "target"]));
+        let groups = ["group", "groupid", "shard", "shardid", "regionid", "cluster"];
+        let group = own.named(|it| is_own(it, &groups));
+        let simple = [("term", term), ("from", from), ("to", to), ("group", group)];
+        let mut fields: Fields =
+            simple.iter().filter_map(|(key, path)| Some((*key, own.written((*path)?)))).collect();
+        let is_vote = matches!(kind, Kind::VoteRequest | Kind::VoteResponse);
+        let pre_vote = own.named(|path| is_vote && has(path, &["prevote"]));
+        match kind {
+            Kind::Append => self.append(&mut own, group, &mut fields),
+            Kind::VoteRequest | Kind::PreVoteRequest | Kind::Snapshot => {
+                let last = self.last_entry(kind, &mut own);
+                fields.extend(last.map(|last| ("previous", position(&own, last))));
+            }
+            Kind::Heartbeat => {
+                let known = self.appends.zip(self.previous);
+                let score =
+                    |path| known.map_or_default(|it| it.0.of_heartbeat(it.1[0], samples, path));
+                let commit = own.choose(&named_commits(&own), each(score));
+                fields.extend(
+                    self.keep("commit", kind, commit).map(|it| ("commit", own.written(it))),
+                );
+            }
+            _ if kind.is_response() => {
+                fields.extend(self.granted(kind, &mut own, to).map(|it| ("granted", it)));
+            }
+            _ => {}
+        }
+        if kind == Kind::VoteRequest && own.flags().iter().any(|flag| changes(samples, flag)) {
+            self.guess("kind", kind, "a flag changes, which may mark pre-votes");
+        }
+        fields.extend(pre_vote.map(|path| ("pre_vote", path.to_owned())));
+        fields
+    }
+
+    fn term(&mut self, kind: Kind, own: &mut FreeFields<'s>) -> Option<&'s str> {
+        let (samples, leading) = (own.samples, self.appends.map(|appends| appends.all));
+        let mut known = self.votes.into_iter().chain(leading);
+        if let Some(known) = known.find(|it| std::ptr::eq(it.samples, samples)) {
+            return Some(own.take(known.term));
+        }
+        let asked = self.requests.iter().find(|it| it.0.response() == Some(kind)).map(|it| *it.1);
+        let score = |path| match (asked, leading) {
+            (Some(requests), _) => terms::of_response(requests, samples, path),
+            (None, Some(appends)) if kind.is_leaders() => terms::of_leader(appends, samples, path),
+            _ => Score::default(),
         };
-        if self.has_names && !self.samples.iter().all(is_there) {
-            format!("{{ field: {path}, default: 0 }}")
-        } else {
-            path.to_owned()
+        let choice = own.choose(&named_terms(own), each(score));
+        self.keep("term", kind, choice)
+    }
+
+    fn append(&mut self, own: &mut FreeFields<'s>, group: Option<&'s str>, fields: &mut Fields) {
+        let (kind, samples) = (Kind::Append, own.samples);
+        let Some(&all) = self.requests.get(&kind) else { return };
+        let list = self.list(own);
+        let start = list.map(|list| {
+            let item = format!("{list}.{ITEM}.");
+            if own.free.iter().any(|it| it.starts_with(&item)) { item } else { format!("{list}.") }
+        });
+        let mut inner = FreeFields::of(samples);
+        inner.free.retain(|path| start.as_ref().is_some_and(|start| path.starts_with(start)));
+        own.free.retain(|path| !inner.free.contains(path));
+        let (appends, numbers) = (Appends { all, list }, inner.numbers_in(""));
+        let named = named_positions(own, &["pre", "base"]);
+        let is_named = !named[0].is_empty();
+        let [indexes, terms] = named;
+        let index = own.choose(&indexes, |paths| appends.of_previous(paths, &numbers));
+        let index = self.keep("previous", kind, index);
+        let term =
+            own.choose(&terms, each(|it| index.map_or_default(|at| appends.of_term(at, 0, it))));
+        let previous = index.zip(self.keep("previous", kind, term)).map(<[_; 2]>::from);
+        fields.extend(previous.map(|previous| ("previous", position(own, previous))));
+        if let Some((list, start)) = list.zip(start) {
+            let entries = self.entries(appends, (&mut inner, &start), [index, group]);
+            fields.extend(entries.map(|keys| ("entries", format!("{{ each: {list}{keys} }}"))));
+            fields.dedup();
+        }
+        let score = |path| index.map_or_default(|index| appends.of_commit(index, path));
+        let commit = own.choose(&named_commits(own), each(score));
+        let commit = self.keep("commit", kind, commit);
+        fields.extend(commit.map(|path| ("commit", own.written(path))));
+        if commit.is_none() && !is_named && index.is_some_and(|index| score(index).fits()) {
+            self.guess("previous", kind, "its index may be the commit index");
+        }
+        if self.previous.is_none() {
+            (self.appends, self.previous) = (Some(appends), previous);
         }
     }
 
-    fn count(&self, holds: impl Fn(&Sample) -> bool) -> usize {
-        self.samples.iter().filter(|sample| holds(sample)).count()
+    /// The path of the entries.
+    fn list(&mut self, own: &FreeFields<'s>) -> Option<&'s str> {
+        let is_list = |path: &&'s str| own.leaves(path).any(|leaf| matches!(leaf, Leaf::List(1..)));
+        let lists = Vec::from_iter(own.free.iter().copied().filter(is_list));
+        let named = lists.iter().copied().find(|path| has(&last_step(path), &["entr", "log"]));
+        let varies = |path: &&str| own.samples.iter().any(|sample| sample.number(path) != 1);
+        let mut varying = lists.into_iter().filter(varies);
+        let list = named.or_else(|| varying.next())?;
+        if named.is_none() && varying.any(|other| !other.starts_with(&format!("{list}."))) {
+            self.guess("entries", Kind::Append, "there is another list");
+        }
+        Some(list)
     }
 
-    fn entries(&mut self, [term, previous, group]: [Option<&str>; 3]) -> Option<Vec<String>> {
-        let is_list = |path: &&str| self.leaves(path).any(|leaf| matches!(leaf, Leaf::List(1..)));
-        let varies =
-            |path: &&str| self.count(|it| it.number(path) == 0) > 0 || has(path, &["entr", "log"]);
-        let list = self.free.iter().copied().filter(is_list).find(varies)?;
-        let start = format!("{list}.{ITEM}.");
-        let start = if self.free.iter().any(|it| it.starts_with(&start)) {
-            start
-        } else {
-            format!("{list}.")
+    /// The keys of `entries`: with the index of an entry, without it, and without any.
+    fn entries(
+        &mut self,
+        appends: Appends<'s>,
+        (inner, start): (&mut FreeFields<'s>, &str),
+        [previous, group]: [Option<&'s str>; 2],
+    ) -> impl Iterator<Item = String> + use<> {
+        let mut find = |name: &str, score: &dyn Fn(&'s str, &str) -> Score| {
+            let named = inner.free.iter().copied().find(|path| last_step(path).contains(name));
+            let scored = |path| (path, previous.map_or_default(|previous| score(previous, path)));
+            let behaving = || Choice::among(inner.numbers_in("").into_iter().map(scored));
+            let found =
+                self.keep("entries", Kind::Append, named.map(Choice::named).or_else(behaving));
+            found.and_then(|path| inner.take(path).strip_prefix(start))
         };
-        let filled: Vec<&Sample> = self.samples.iter().filter(|it| it.number(list) > 0).collect();
-        let inner: Vec<&str> =
-            self.free.iter().filter_map(|path| path.strip_prefix(&start)).collect();
-        let find = |name: &str, value: &dyn Fn(&Sample) -> Option<u64>| {
-            let follows = |path: &str| {
-                filled
-                    .iter()
-                    .filter(|it| Some(it.number(&format!("{start}{path}"))) == value(it))
-                    .count()
-                    * 2
-                    > filled.len()
-            };
-            inner.iter().copied().find(|path| {
-                let own = last_step(path);
-                if own.contains(char::is_alphabetic) { own.contains(name) } else { follows(path) }
-            })
-        };
-        let index = find("index", &|it| Some(it.number(previous?) + 1));
-        let term = find("term", &|it| Some(it.number(term?))).filter(|term| Some(*term) != index);
-        let copy = |sample: &&'s Sample| {
+        let index = find("index", &|previous, path| appends.of_entry_index(previous, path));
+        let term = find("term", &|previous, path| appends.of_term(previous, 1, path));
+        let copy = |sample: &'s Sample| {
             let own = |path: &str| sample.number(&format!("{start}{path}"));
             let index = previous.map(|it| sample.number(it)).or_else(|| index.map(own));
             let fields = sample.fields.iter();
-            let fields = fields.filter_map(|(path, leaf)| Some((path.strip_prefix(&start)?, leaf)));
+            let fields = fields.filter_map(|(path, leaf)| Some((path.strip_prefix(start)?, leaf)));
             ((group.and_then(|it| sample.fields.get(it)), index, term.map(own)), fields.collect())
         };
+        let filled = appends.all.samples.iter();
+        let filled = filled.filter(|sample| appends.list.is_some_and(|it| sample.number(it) > 0));
         let own: Vec<&str> = [index, term].into_iter().flatten().collect();
-        let (hash, mutable) = content::sort(filled.iter().map(copy), &own);
+        let (hash, mutable) = content::sort(filled.map(copy), &own);
         // An index that does not prove itself is no content either, unless it is within a command.
         let outer = index.filter(|it| !it.contains('.'));
         let [keys, keys_without_index] = [None, outer].map(|index| {
@@ -133,158 +227,125 @@ impl<'s> Finder<'s> {
         });
         let [term, index] = [("term", term), ("index", index)]
             .map(|(key, path)| path.map_or(String::new(), |path| format!(", {key}: {path}")));
-        self.free.retain(|path| !path.starts_with(&start));
-        let mut choices =
-            vec![[&*term, &index, &keys].concat(), term + &keys_without_index, String::new()];
-        choices.dedup();
-        Some(choices.iter().map(|keys| format!("{{ each: {list}{keys} }}")).collect())
+        [[&*term, &index, &keys].concat(), term + &keys_without_index, String::new()].into_iter()
     }
 
-    fn granted(&mut self, to: Option<&str>) -> Option<String> {
-        if let Some(path) = self.named(|path| has(&last_step(path), &["reject", "denied"])) {
-            return Some(format!("{{ not: {path} }}"));
+    /// The last entry of a candidate, or of a snapshot.
+    fn last_entry(&mut self, kind: Kind, own: &mut FreeFields<'s>) -> Option<[&'s str; 2]> {
+        let named = named_positions(own, &["last", "log"]);
+        if let ([index], [term]) = (&named[0][..], &named[1][..]) {
+            return Some([own.take(index), own.take(term)]);
         }
-        if let Some(path) = self
-            .named(|it| has(&last_step(it), &["grant", "succe", "accept"]) || last_step(it) == "ok")
-        {
-            return Some(self.written(path));
-        }
-        let is_flag = |path: &&'s str| self.leaves(path).all(|it| matches!(it, Leaf::Bool(_)));
-        if let [only] = self.free.iter().copied().filter(is_flag).collect::<Vec<_>>()[..] {
-            return Some(self.written(only));
-        }
-        // The response may name the member that got the vote.
-        if let Some((path, to)) =
-            to.and_then(|to| Some((self.named(|it| last_step(it).starts_with("vote"))?, to)))
-        {
-            return Some(format!("{{ field: {path}, same_as: {to} }}"));
-        }
-        let is_word = |text: &str| ["ok", "success"].contains(&plain(text).as_str());
-        let is_good = |leaf: &&Leaf| matches!(leaf, Leaf::Text(text) if is_word(text));
-        if let Some((path, Leaf::Text(good))) =
-            self.free.iter().find_map(|path| Some((path, self.leaves(path).find(is_good)?)))
-        {
-            return Some(format!("{{ field: {path}, is: {good} }}"));
-        }
-        let samples = self.samples;
-        let ones = |path: &str| {
-            samples
-                .iter()
-                .try_fold(0, |sum, it| (it.number(path) < 2).then(|| sum + it.number(path)))
+        let (appends, previous) = self.appends.zip(self.previous)?;
+        let requests = *self.requests.get(&kind)?;
+        let [indexes, terms] = named.map(|all| if all.is_empty() { own.numbers() } else { all });
+        let pairs = indexes.iter().flat_map(|index| terms.iter().map(move |term| [*index, *term]));
+        let scored = |last: [&'s str; 2]| match kind {
+            Kind::Snapshot => (last, appends.of_snapshot(previous, own.samples, last)),
+            _ => (last, appends.of_candidate(previous, requests, last)),
         };
-        self.best(ones).map(str::to_owned)
+        let choice = Choice::among(pairs.filter(|[index, term]| index != term).map(scored));
+        let is_named = previous[0].contains(char::is_alphabetic) && !previous[0].contains('@');
+        if choice.is_none() && kind == Kind::VoteRequest && indexes.len() > 1 && !is_named {
+            self.guess("previous", kind, "no field has the entry that the first append follows");
+        }
+        Some(self.keep("previous", kind, choice)?.map(|path| own.take(path)))
+    }
+
+    fn granted(
+        &mut self,
+        kind: Kind,
+        own: &mut FreeFields<'s>,
+        to: Option<&str>,
+    ) -> Option<String> {
+        if let Some(named) = named_granted(own, to) {
+            return Some(named);
+        }
+        let (samples, leading) = (own.samples, self.appends.map(|appends| appends.all));
+        let votes = self.votes.zip(leading).filter(|_| kind == Kind::VoteResponse);
+        let scored = |reading @ (path, granted): (&'s str, u64)| {
+            let is_granted = |sample: &Sample| sample.number(path) == granted;
+            let Some(votes) = votes else {
+                // Followers accept most of what a leader sends.
+                let accepted = samples.iter().filter(|sample| is_granted(sample)).count();
+                let misfits = usize::from(accepted * 3 < samples.len() * 2);
+                return (reading, Score { tests: 1, misfits, variety: 1 });
+            };
+            (reading, terms::of_votes(votes.into(), samples, is_granted))
+        };
+        let is_one = |samples: &[Sample], path: &str| {
+            samples.iter().all(|sample| sample.fields.get(path) == Some(&Leaf::Number(1)))
+        };
+        let has_one = |requests: Requests<'_>| {
+            FreeFields::of(requests.samples).free.iter().any(|it| is_one(requests.samples, it))
+        };
+        // A field that is 1 in all requests and responses may be a version.
+        let may_be_version = |path: &str| is_one(samples, path) && leading.is_some_and(has_one);
+        let mut flags = own.flags();
+        if !flags.iter().all(|path| may_be_version(path)) {
+            flags.retain(|path| !may_be_version(path));
+        }
+        let readings = flags.into_iter().flat_map(|path| [(path, 1), (path, 0)]);
+        let is_needed = matches!(kind, Kind::VoteResponse | Kind::AppendResponse);
+        let Some((path, granted)) = self.keep("granted", kind, Choice::among(readings.map(scored)))
+        else {
+            is_needed.then(|| self.guess("granted", kind, "no field shows a refusal"));
+            return None;
+        };
+        if may_be_version(path) {
+            self.guess("granted", kind, "it is always 1, as is a field of the requests");
+        }
+        Some(if granted == 1 { own.written(path) } else { format!("{{ not: {path} }}") })
     }
 }
 
-/// How often a field falls from one frame to the next, and how many values it has.
-fn course(samples: &[Sample], path: &str) -> (usize, usize) {
-    let values: Vec<u64> = samples.iter().map(|sample| sample.number(path)).collect();
-    (
-        values.windows(2).filter(|pair| pair[1] < pair[0]).count(),
-        values.iter().collect::<BTreeSet<_>>().len(),
-    )
+/// The fields whose names have one of these words, and fit an index or a term.
+fn named_positions<'s>(own: &FreeFields<'s>, words: &[&str]) -> [Vec<&'s str>; 2] {
+    [&["index", "idx", "entry", "len", "length"][..], &["term"]].map(|ends| {
+        let is_other = |path: &str| has(path, &["commit", "appl"]);
+        let ends_so = |path: &str| ends.iter().any(|end| plain(path).ends_with(end));
+        own.all_named(|path| has(path, words) && ends_so(path) && !is_other(path))
+    })
 }
 
-/// `terms` are those of the kinds before it; this adds its own. `likely` is the field that behaves
-/// as its term.
-pub(super) fn find(shape: &Shape, likely: Option<&str>, terms: &mut BTreeSet<u64>) -> Fields {
-    let (kind, samples) = (shape.kind, shape.samples.as_slice());
-    let paths: BTreeSet<&str> =
-        samples.iter().flat_map(|it| it.fields.keys()).map(String::as_str).collect();
-    let mut free: Vec<&str> = paths.into_iter().collect();
-    free.sort_by_key(|path| (path.matches('.').count(), path.len()));
-    let has_names = free.iter().any(|it| !it.contains('@') && it.contains(char::is_alphabetic));
-    let mut finder = Finder { samples, free, has_names };
-    let sum = |path: &str| samples.iter().map(|it| it.number(path)).sum::<u64>();
-    let is_own = |path: &str, names: &[&str]| {
-        names.contains(&last_step(path).as_str()) && !has(path, &NOT_OWN)
-    };
-    // A term is rarely 0, has the fewest values, and hardly falls. Of such fields it is the
-    // largest.
-    let term = finder
-        .named(|it| is_own(it, &["term", "currentterm", "leaderterm", "candidateterm", "epoch"]))
-        .or_else(|| {
-            finder.named(|it| {
-                has(&last_step(it), &["term"]) && !has(it, &["prev", "last", "log", "conflict"])
-            })
+fn named_commits<'s>(own: &FreeFields<'s>) -> Vec<&'s str> {
+    let mut all =
+        own.all_named(|it| has(it, &["commit"]) && !has(&last_step(it), &["term", "node"]));
+    all.retain(|path| own.leaves(path).any(|leaf| *leaf != Leaf::Null));
+    all
+}
+
+fn named_granted(own: &mut FreeFields<'_>, to: Option<&str>) -> Option<String> {
+    if let Some(path) = own.named(|it| has(&last_step(it), &["reject", "denied", "refuse"])) {
+        return Some(format!("{{ not: {path} }}"));
+    }
+    let is_yes =
+        |it: &str| has(&last_step(it), &["grant", "succe", "accept"]) || last_step(it) == "ok";
+    if let Some(path) = own.named(is_yes) {
+        return Some(own.written(path));
+    }
+    // The response may name the member that got the vote.
+    let voted = own.all_named(|path| last_step(path).starts_with("vote"));
+    let voted = voted.into_iter().find(|path| !own.flags().contains(path));
+    if let Some((path, to)) = voted.zip(to) {
+        return Some(format!("{{ field: {path}, same_as: {to} }}"));
+    }
+    let is_word = |text: &str| ["ok", "success"].contains(&plain(text).as_str());
+    own.free.iter().find_map(|path| {
+        own.leaves(path).find_map(|leaf| match leaf {
+            Leaf::Text(good) if is_word(good) => Some(format!("{{ field: {path}, is: {good} }}")),
+            _ => None,
         })
-        .or_else(|| finder.named(|it| Some(it) == likely))
-        .or_else(|| finder.best(|it| (Some(it) == likely).then_some(())))
-        .or_else(|| {
-            finder.best(|path| {
-                let (falls, values) = course(samples, path);
-                let known = samples.iter().filter(|it| terms.contains(&it.number(path))).count();
-                let is_term = samples.iter().all(|it| it.number(path) < 256)
-                    && samples.iter().filter(|it| it.number(path) > 0).count() * 2 > samples.len()
-                    && (values < 12 || known * 2 > samples.len());
-                is_term.then(|| {
-                    (
-                        known * 4 / samples.len(),
-                        falls * 10 <= samples.len(),
-                        terms.is_empty().then(|| (std::cmp::Reverse(values), sum(path))),
-                        // A flag that is set looks like the first term.
-                        values,
-                    )
-                })
-            })
-        });
-    terms.extend(samples.iter().filter_map(|sample| Some(sample.number(term?))));
-    let leaders =
-        ["leaderid", "leader", "leadername", "candidateid", "candidate", "candidatename", "nodeid"];
-    let from = finder.named(|it| is_own(it, &["from", "src", "source", "sender"]));
-    let from = from.or_else(|| finder.named(|it| !kind.is_response() && is_own(it, &leaders)));
-    let to = finder.named(|it| is_own(it, &["to", "dest", "dst", "target"]));
-    let group = finder
-        .named(|it| is_own(it, &["group", "groupid", "shard", "shardid", "regionid", "cluster"]));
-    let simple = [("term", term), ("from", from), ("to", to), ("group", group)];
-    let mut fields: Fields =
-        simple.iter().filter_map(|(key, path)| Some((*key, finder.written((*path)?)))).collect();
-    if kind.is_response() {
-        fields.extend(finder.granted(to).map(|it| ("granted", it)));
-    }
-    let words: &[&str] = if kind == Kind::Append { &["pre", "base"] } else { &["last", "log"] };
-    let is_position = |path: &str, ends: &[&str]| {
-        has(path, words) && ends.iter().any(|end| plain(path).ends_with(end))
-    };
-    if matches!(kind, Kind::Append | Kind::VoteRequest | Kind::PreVoteRequest | Kind::Snapshot) {
-        let index = finder
-            .named(|it| is_position(it, &["index", "idx", "entry", "len", "length"]))
-            .or_else(|| finder.best(|it| Some((course(samples, it).1, sum(it)))));
-        let near = |path: &str| {
-            samples
-                .iter()
-                .all(|it| Some(it.number(path)) <= term.map(|term| it.number(term)))
-                .then(|| sum(path))
-        };
-        let of_index = finder.named(|it| is_position(it, &["term"])).or_else(|| finder.best(near));
-        if let Some((index, term)) = index.zip(of_index) {
-            fields.push((
-                "previous",
-                format!("{{ index: {}, term: {} }}", finder.written(index), finder.written(term)),
-            ));
-        }
-        if kind == Kind::Append {
-            let entries = finder.entries([term, index, group]).into_iter().flatten();
-            fields.extend(entries.map(|it| ("entries", it)));
-        }
-    }
-    if matches!(kind, Kind::Append | Kind::Heartbeat) {
-        let nulls: BTreeMap<&str, bool> = finder
-            .free
-            .iter()
-            .map(|path| (*path, finder.leaves(path).all(|it| *it == Leaf::Null)))
-            .collect();
-        let commit = finder.named(|it| {
-            has(it, &["commit"]) && !has(&last_step(it), &["term", "node"]) && !nulls[it]
-        });
-        let commit = commit
-            .or_else(|| finder.best(|it| Some(course(samples, it).1).filter(|values| *values > 2)));
-        fields.extend(commit.map(|path| ("commit", finder.written(path))));
-    }
-    if matches!(kind, Kind::VoteRequest | Kind::VoteResponse) {
-        fields.extend(
-            finder.named(|path| has(path, &["prevote"])).map(|path| ("pre_vote", path.to_owned())),
-        );
-    }
-    fields
+    })
+}
+
+fn position(own: &FreeFields<'_>, [index, term]: [&str; 2]) -> String {
+    format!("{{ index: {}, term: {} }}", own.written(index), own.written(term))
+}
+
+/// Whether a node has sent different values of a field.
+fn changes(samples: &[Sample], path: &str) -> bool {
+    let senders = BTreeSet::from_iter(samples.iter().map(Sample::sender));
+    BTreeSet::from_iter(samples.iter().map(|it| (it.sender(), it.number(path)))).len()
+        > senders.len()
 }

@@ -1,6 +1,6 @@
 //! The frames of a capture, each as a list of its fields.
 
-use super::framing::format_of;
+use super::framing::{format_of, length_bytes};
 use super::names::is_named;
 use super::recording::Recording;
 use raftq_common::Error;
@@ -38,6 +38,8 @@ pub(super) enum Leaf {
 /// One frame.
 #[derive(Clone, Debug)]
 pub(super) struct Sample {
+    /// Its place among all frames, in the order of their arrival.
+    pub(super) position: usize,
     pub(super) ends: [Endpoint; 2],
     /// The path of HTTP or gRPC.
     pub(super) call: Option<String>,
@@ -48,6 +50,16 @@ pub(super) struct Sample {
 }
 
 impl Sample {
+    /// The address of its sender.
+    pub(super) const fn sender(&self) -> u128 {
+        self.ends[0].addr
+    }
+
+    /// The address of its receiver.
+    pub(super) const fn receiver(&self) -> u128 {
+        self.ends[1].addr
+    }
+
     /// A field as a number. Protobuf leaves zeros out.
     pub(super) fn number(&self, path: &str) -> u64 {
         match self.fields.get(path) {
@@ -166,7 +178,9 @@ impl Interpreter for Collector {
     fn read(&mut self, frame: &Frame<'_>, _: &mut Shared, _: Emit<'_>) -> Option<u64> {
         let mut samples = self.samples.lock().unwrap_or_else(PoisonError::into_inner);
         if !frame.is_cut && frame.bytes.len() <= FRAME_MAX && samples.len() < SAMPLES_MAX {
+            let position = samples.len();
             samples.push(Sample {
+                position,
                 ends: [frame.way, frame.way.other()].map(|way| self.ends[way.index()]),
                 call: frame.exchange.and_then(|_| self.calls.get(frame.call).cloned()),
                 is_response: frame.is_response,
@@ -208,7 +222,7 @@ pub(super) fn collect(
     let judged: Vec<&Sample> = of_raft.collect();
     let judged = if judged.is_empty() { samples.iter().collect() } else { judged };
     let format = format_of(&judged.iter().map(|it| &it.bytes[it.header..]).collect::<Vec<_>>());
-    let is_little = framing.contains("le@");
+    let (is_little, length) = (framing.contains("le@"), length_bytes(framing));
     for sample in &mut samples {
         if format == Format::Fixed {
             sample.add_fixed("", sample.bytes.len(), is_little);
@@ -222,6 +236,9 @@ pub(super) fn collect(
         };
         format.body(&body).into_iter().for_each(|body| sample.add("", body, 0));
         sample.add_fixed("$header.", sample.header, is_little);
+        // With commands of similar size, the length has as few values as a type.
+        let of_length = length.clone().map(|at| format!("$header.u8@{at}"));
+        of_length.for_each(|path| drop(sample.fields.remove(&path)));
     }
     Ok((format, samples))
 }
@@ -233,6 +250,7 @@ mod tests {
     #[test]
     fn a_map_in_an_entry_is_a_field_even_if_no_path_can_name_its_keys() {
         let mut sample = Sample {
+            position: 0,
             ends: [Endpoint::new(([127, 0, 0, 1], 1).into()); 2],
             call: None,
             is_response: false,

@@ -131,6 +131,12 @@ impl Note {
         Self { state: State::Unsure, ..self }
     }
 
+    /// A field that the description lists under `guessed`.
+    pub(super) fn guess(field: &str, affects: Invariants) -> Self {
+        let why = "`{}` is a guess: compare it with the source, and remove it from `guessed`";
+        Self { affects, ..Self::mismatch(why, Excerpt::Text(field.as_bytes())) }.hiding_nothing()
+    }
+
     /// A path of HTTP or gRPC that the description does not list.
     pub(super) fn unlisted(path: &[u8]) -> Self {
         let why = "`calls` does not have `{}`: add it, as `other` if it is not Raft";

@@ -14,6 +14,7 @@ use crate::rules::table::{
 use crate::rules::values::scalar::show;
 use crate::time::Nanos;
 use crate::wire::Kind;
+use raftq_common::text::counted;
 use std::collections::HashMap;
 use std::fmt::Write;
 
@@ -42,7 +43,7 @@ const GRID_NODES_MAX: usize = 26;
 pub(super) fn without_steps(table: &Table) -> String {
     let mut out = String::new();
     let rate = table.max_rate;
-    let (nodes, rules) = (plural(table.nodes.len(), "node"), plural(table.own_count(), "rule"));
+    let (nodes, rules) = (counted(table.nodes.len(), "node"), counted(table.own_count(), "rule"));
     let _ = writeln!(out, "{nodes}, {rules}, seed {}, at most {rate} packets/s", table.seed);
     if let Some(protocol) = table.protocol {
         let group = table.group.as_ref().map(|group| format!(", group {group}"));
@@ -81,7 +82,7 @@ pub(super) fn without_steps(table: &Table) -> String {
         let _ = write!(out, "\n{}", describe(table, rule, number));
     }
     if let Some(more) = table.rules.len().checked_sub(RULES_SHOWN_MAX).filter(|more| *more > 0) {
-        let _ = writeln!(out, "\nand {}; --json lists all", plural(more, "more rule"));
+        let _ = writeln!(out, "\nand {}; --json lists all", counted(more, "more rule"));
     }
     out
 }
@@ -422,7 +423,7 @@ fn links(table: &Table, rule: &Rule) -> String {
             out += ", ";
         }
         if 9 + out.chars().count() + shown.chars().count() > WIDTH - 20 {
-            let _ = write!(out, "... ({})", plural(rule.links.len(), "link"));
+            let _ = write!(out, "... ({})", counted(rule.links.len(), "link"));
             break;
         }
         out += &shown;
@@ -500,8 +501,4 @@ fn triggered(table: &Table, rule: &Rule, trigger: &Trigger) -> String {
     let by =
         if rule.on.is_some_and(|on| on.fires) { "" } else { ", triggered by the first packet" };
     format!("{} {who}{by}", fault.does())
-}
-
-fn plural(count: usize, word: &str) -> String {
-    format!("{count} {word}{}", if count == 1 { "" } else { "s" })
 }

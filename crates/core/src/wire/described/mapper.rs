@@ -359,6 +359,7 @@ impl Interpreter for Mapper {
         }
         let Shared { fit, misread, explanations, recent, .. } = &mut *shared;
         let (fit, mut has_entries) = (&*fit, false);
+        self.description.guesses.iter().for_each(|guess| fit.note(guess));
         let trailer = self.frame(frame, Some(fit), &mut |found| match found {
             Found::Message(message, entries) => {
                 has_entries |= !matches!(message.kind, Kind::Snapshot | Kind::Other);

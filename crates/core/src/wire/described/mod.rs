@@ -25,6 +25,7 @@ mod unread;
 pub mod value;
 
 use super::decoder::Connection;
+use super::fit::Note;
 use super::protocol::{Protocol, Quirks};
 use crate::yaml::diagnostic::{FileId, Sink};
 use crate::yaml::document;
@@ -63,6 +64,8 @@ struct Description {
     has_pre_vote_flag: bool,
     /// Whether responses belong to requests by their order.
     has_order: bool,
+    /// What it says of the fields that it lists under `guessed`.
+    guesses: Vec<Note>,
     schema: content::Schema,
     quirks: Quirks,
 }
@@ -85,6 +88,15 @@ pub fn compile(description: &serde_json::Value) -> Result<Protocol, Vec<Mistake>
         compiled.push((protocol, None));
         return Ok(protocol);
     }
+    let (protocol, description) = leaked(description, text)?;
+    compiled.push((protocol, Some(description)));
+    Ok(protocol)
+}
+
+fn leaked(
+    description: &serde_json::Value,
+    text: String,
+) -> Result<(Protocol, &'static Description), Vec<Mistake>> {
     let description: &'static Description = Box::leak(Box::new(parse::description(description)?));
     let protocol = Protocol {
         name: &description.name,
@@ -94,8 +106,7 @@ pub fn compile(description: &serde_json::Value) -> Result<Protocol, Vec<Mistake>
             description.framing.decoder(connection, Mapper::new(description))
         })
     };
-    compiled.push((protocol, Some(description)));
-    Ok(protocol)
+    Ok((protocol, description))
 }
 
 /// The protocol with its decoder program, which `start` gets as its words, if it has one.
@@ -118,10 +129,22 @@ pub fn with_program<E>(
 
 /// Compiles a description that is a YAML text of its own. The error is for the user.
 pub fn from_yaml(text: &str) -> Result<Protocol, String> {
+    compile(&with_proto_files(text)?).map_err(|mistakes| lines(&mistakes))
+}
+
+/// As [`from_yaml`], for one of the descriptions that raftq tries on a capture. Those do not count
+/// towards the limit, which is for input of users.
+pub fn for_trial(text: &str) -> Result<Protocol, String> {
+    let description = with_proto_files(text)?;
+    let compiled = leaked(&description, description.to_string());
+    compiled.map(|(protocol, _)| protocol).map_err(|mistakes| lines(&mistakes))
+}
+
+fn with_proto_files(text: &str) -> Result<serde_json::Value, String> {
     let mut description = read(text)?;
     let load = |path: &str| Ok(Source::read(path.as_ref()).map_err(|it| it.message)?.text().into());
-    let inlined = inline_proto_files(&mut description, &load);
-    inlined.and_then(|()| compile(&description)).map_err(|mistakes| lines(&mistakes))
+    inline_proto_files(&mut description, &load).map_err(|mistakes| lines(&mistakes))?;
+    Ok(description)
 }
 
 /// A protocol that finds the frames of this `framing`, and leaves them to interpreters.

@@ -59,7 +59,7 @@ impl Parser<'_> {
         Invariants::of(|word| listed.contains(&word))
     }
 
-    fn listed(&mut self, key: &str, known: &[&'static str]) -> Vec<&'static str> {
+    pub(super) fn listed(&mut self, key: &str, known: &[&'static str]) -> Vec<&'static str> {
         let words: Vec<_> = known.iter().map(|word| (*word, *word)).collect();
         let items = self.top.get(key).map_or_default(|list| list.items());
         items.iter().filter_map(|item| self.word(item, &words)).collect()

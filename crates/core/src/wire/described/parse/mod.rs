@@ -7,6 +7,7 @@
 //! expressions.rs  paths, expressions and conditions
 //! claims.rs       what has to be found in messages
 //! guarantees.rs   `guarantees`, `unchecked` and `extends`
+//! guesses.rs      `guessed`
 //! proto.rs        the names and types in `.proto` files
 //! ```
 
@@ -15,6 +16,7 @@ mod expressions;
 mod fields;
 mod framing;
 mod guarantees;
+mod guesses;
 mod proto;
 mod scopes;
 
@@ -35,7 +37,7 @@ use serde_json::Value;
 use std::collections::BTreeSet;
 
 /// The keys at the top, besides those of a scope and the kinds of messages.
-const KEYS: [&str; 18] = [
+const KEYS: [&str; 19] = [
     "decoder",
     "name",
     "framing",
@@ -53,6 +55,7 @@ const KEYS: [&str; 18] = [
     "pre_vote_term",
     "guarantees",
     "unchecked",
+    "guessed",
     "extends",
 ];
 
@@ -356,6 +359,7 @@ fn read(parser: &mut Parser<'_>) -> Option<Description> {
         schema: parser.proto.schema(),
         has_pre_vote_flag,
         has_order: parser.found.has_order,
+        guesses: parser.guesses(),
         quirks,
     })
 }
