@@ -162,6 +162,31 @@ pub fn quoted_paths(paths: &BTreeSet<PathBuf>) -> Option<String> {
     }
 }
 
+/// A number with its noun, as in `1 run` and `2 runs`.
+#[must_use]
+pub fn counted(count: impl std::fmt::Display, noun: &str) -> String {
+    let count = count.to_string();
+    format!("{count} {noun}{}", if count == "1" { "" } else { "s" })
+}
+
+/// The beginning of a text, of about this many characters. It ends with a whole word.
+#[must_use]
+pub fn abridged(text: &str, most: usize) -> Cow<'_, str> {
+    let Some((end, _)) = text.char_indices().nth(most) else { return text.into() };
+    let end = text[..end].rfind(' ').filter(|space| space * 2 > end).unwrap_or(end);
+    format!("{} ...", text[..end].trim_end_matches([',', ';', ':'])).into()
+}
+
+/// The first items of a list, and how many follow.
+#[must_use]
+pub fn first_of<S: AsRef<str>>(all: &[S], most: usize, separator: &str) -> String {
+    let first = Vec::from_iter(all.iter().take(most).map(AsRef::as_ref)).join(separator);
+    match all.len().saturating_sub(most) {
+        0 => first,
+        more => format!("{first}{separator}and {more} more"),
+    }
+}
+
 /// A path in a sentence.
 #[must_use]
 pub fn quoted_path(path: &Path) -> String {
@@ -176,6 +201,15 @@ mod tests {
     fn what_would_act_on_a_terminal_is_shown() {
         assert_eq!(shown("read k: 1"), "read k: 1");
         assert_eq!(shown("a\u{1b}[2J\u{7}\r\nb\u{202e}"), "a\\u{1b}[2J\\u{7}\\r\\nb\\u{202e}");
+    }
+
+    #[test]
+    fn long_texts_and_lists_show_that_they_go_on() {
+        assert_eq!(abridged("één, twee drie", 7), "één ...");
+        assert_eq!([abridged("abcdef", 6), abridged("abcdef", 3)], ["abcdef", "abc ..."]);
+        assert_eq!(first_of(&["a", "b", "c"], 2, "; "), "a; b; and 1 more");
+        assert_eq!(first_of(&["a", "b"], 2, ", "), "a, b");
+        assert_eq!([0, 1, 2].map(|count| counted(count, "run")), ["0 runs", "1 run", "2 runs"]);
     }
 
     #[test]

@@ -70,7 +70,7 @@ impl<'a> Context<'a> {
 
     /// Prints a line with its time, and records nothing.
     pub(super) fn say(&mut self, t: Nanos, what: &str) {
-        self.status.say(&format!("{:8.3}s  {what}", t.as_secs_f64()));
+        self.status.step(&format!("{:8.3}s  {what}", t.as_secs_f64()));
     }
 
     /// Passes an event to the record and to all observers, and prints nothing.

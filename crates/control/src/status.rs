@@ -5,9 +5,10 @@ use raftq_attach::attached::Attached;
 use raftq_common::text::on_terminal;
 use raftq_common::time::Nanos;
 use raftq_kernel::terminal::color::{Line, TextStyle, paint};
+use raftq_kernel::terminal::output::Output;
 use raftq_results::event::Happened;
 use std::io::{self, IsTerminal};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::OnceLock;
 
 use raftq_kernel::terminal::write;
 pub use raftq_kernel::terminal::{color, print, print_json, print_result, put, put_painted, width};
@@ -21,11 +22,35 @@ const PLAIN: Nanos = Nanos::from_secs(10);
 /// Erases the current line of a terminal.
 const WIPE: &str = "\r\x1b[K";
 
-static IS_VERBOSE: AtomicBool = AtomicBool::new(false);
+/// Brief output doubles that time after each line, up to this.
+const PLAIN_MAX: Nanos = Nanos::from_secs(300);
 
-/// With `verbose`, progress lines also show how raftq does its work.
-pub fn set_verbose(verbose: bool) {
-    IS_VERBOSE.store(verbose, Ordering::Relaxed);
+/// How much a command prints besides its result.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verbosity {
+    /// No line for each event or run. For commands that start their own clusters.
+    Brief,
+    /// Each event, since it happens to the user's cluster.
+    Events,
+    /// Also how raftq does its work, and all details of the result.
+    Verbose,
+}
+
+static VERBOSITY: OnceLock<Verbosity> = OnceLock::new();
+
+/// Sets the verbosity of this process: the `usual` one of its command, unless `is_verbose`.
+pub fn set_verbosity(is_verbose: bool, usual: Verbosity) {
+    VERBOSITY.get_or_init(|| if is_verbose { Verbosity::Verbose } else { usual });
+}
+
+fn verbosity() -> Verbosity {
+    VERBOSITY.get().copied().unwrap_or(Verbosity::Events)
+}
+
+/// Whether the user has passed `--verbose`.
+#[must_use]
+pub fn is_verbose() -> bool {
+    verbosity() == Verbosity::Verbose
 }
 
 /// Writes the status to stderr.
@@ -39,6 +64,8 @@ pub struct Status {
     mute: bool,
     shown: bool,
     next: Nanos,
+    /// The time between two plain lines.
+    pause: Nanos,
 }
 
 impl Status {
@@ -52,6 +79,7 @@ impl Status {
             mute: false,
             shown: false,
             next: Nanos::ZERO,
+            pause: PLAIN,
         }
     }
 
@@ -68,9 +96,19 @@ impl Status {
         }
     }
 
+    /// Prints a step of the work. Brief output has it only on a terminal, until the next one.
+    pub fn step(&mut self, line: &str) {
+        if verbosity() != Verbosity::Brief {
+            self.say(line);
+        } else if self.terminal && !self.quiet {
+            let first = line.lines().next().unwrap_or_default().trim_start();
+            self.put_line(&Line::new().list(first, TextStyle::Quiet, 1));
+        }
+    }
+
     /// Prints that raftq is attached.
     pub fn attached(&mut self, attached: &Attached) {
-        if IS_VERBOSE.load(Ordering::Relaxed) {
+        if is_verbose() {
             self.say(&attached.described());
         } else {
             self.say(&format!("attached to {} nodes", attached.table.members().len()));
@@ -79,8 +117,8 @@ impl Status {
 
     /// Prints an event with its time.
     pub fn event(&mut self, happened: &Happened) {
-        if !happened.is_detail() || IS_VERBOSE.load(Ordering::Relaxed) {
-            self.say(&format!("{:8.3}s  {happened}", happened.t.as_secs_f64()));
+        if !happened.is_detail() || is_verbose() {
+            self.step(&format!("{:8.3}s  {happened}", happened.t.as_secs_f64()));
         }
     }
 
@@ -114,7 +152,10 @@ impl Status {
         }
         // Without a terminal, the line right after the start is left out: it has no news.
         let first = self.next == Nanos::ZERO;
-        self.next = now + if self.terminal { RENEW } else { PLAIN };
+        self.next = now + if self.terminal { RENEW } else { self.pause };
+        if verbosity() == Verbosity::Brief {
+            self.pause = (self.pause + self.pause).min(PLAIN_MAX);
+        }
         self.terminal || !first
     }
 
@@ -125,8 +166,8 @@ impl Status {
             let line = line.fitted(usize::from(width()), self.color);
             write(&format!("{WIPE}{}", on_terminal(&line, self.color)));
             self.shown = true;
-        } else {
-            self.write_line("", &line.plain());
+        } else if !self.mute {
+            write(&format!("raftq: {}\n", on_terminal(&line.plain(), false)));
         }
     }
 
@@ -135,6 +176,13 @@ impl Status {
         self.clear();
         if !self.mute {
             put_painted(text);
+        }
+    }
+
+    /// Prints text of several lines, unless quiet.
+    pub fn notice(&mut self, text: &str) {
+        if !self.quiet {
+            self.show(text);
         }
     }
 
@@ -174,7 +222,9 @@ impl Status {
     fn write_line(&mut self, begin: &str, line: &str) {
         self.clear();
         if !self.mute {
-            write(&format!("raftq: {begin}{}\n", on_terminal(line, false)));
+            let mut output = Output::for_stderr();
+            output.message(&format!("raftq: {begin}"), 2, line);
+            write(&output.finish());
         }
     }
 }

@@ -197,6 +197,9 @@ fn described(job: &Job, node: &str, result: &JobResult) -> String {
     let undone = job.action.undone_by().unwrap_or("undone");
     let is_kept = matches!(job.overlap, Overlap::StaysDown | Overlap::StaysPaused);
     let state = if job.overlap == Overlap::StaysDown { "down" } else { "paused" };
+    let name = job.action.name();
+    let settings = job.host.as_ref().and_then(|host| host.fault.get().shown());
+    let done = settings.map_or_else(|| format!("{name} done"), |it| format!("{name} ({it})"));
     match (result.as_ref().map(|success| &success.remark), job.undo) {
         (Err(Failure::Missed(why)), _) if job.via.is_some() => why.clone(),
         (Err(Failure::Missed(why) | Failure::Failed(why) | Failure::Left(why)), _) => {
@@ -206,15 +209,13 @@ fn described(job: &Job, node: &str, result: &JobResult) -> String {
             format!("{node} {undone}, and paused")
         }
         (Ok(_), true) if is_kept => format!("{node} stays {state} for another fault"),
-        (Ok(_), false) if is_kept => {
-            format!("{node} {} done: it was {state} already", job.action.name())
-        }
+        (Ok(_), false) if is_kept => format!("{node} {done}: it was {state} already"),
         (Ok(Some(remark)), _) if job.via.is_some() => remark.clone(),
         (Ok(Some(remark)), true) if job.host.is_some() || job.by_runtime => {
             format!("{node} {undone}: {remark}")
         }
         (Ok(_), true) => format!("{node} {undone}"),
-        (Ok(Some(remark)), false) => format!("{node} {} done: {remark}", job.action.name()),
-        (Ok(None), false) => format!("{node} {} done", job.action.name()),
+        (Ok(Some(remark)), false) => format!("{node} {done}: {remark}"),
+        (Ok(None), false) => format!("{node} {done}"),
     }
 }

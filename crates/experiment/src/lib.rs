@@ -379,7 +379,7 @@ impl RunState<'_> {
         drop(fleet.inspect(|fleet| fleet.collect(&mut outcome)));
         let timeline = recorder.timeline();
         self.phase.set("judging");
-        self.say(if run.running.is_some() { "judging" } else { "everything is stopped; judging" });
+        self.step(if run.running.is_some() { "judging" } else { "everything is stopped; judging" });
         self.judge_histories(ended, &mut findings)?;
         drop(listening);
         outcome.warnings.extend(recorder.missing());
@@ -515,7 +515,7 @@ impl RunState<'_> {
         self.enter("warming up");
         let clients: u32 = self.run.scenario.loads.iter().map(|load| load.clients).sum();
         let warm_up = self.run.scenario.warm_up;
-        self.say(&format!("{clients} clients run; warming up for {}", seconds(warm_up)));
+        self.step(&format!("{clients} clients run; warming up for {}", seconds(warm_up)));
         self.wait(warm_up, "warming up", cluster, loads)?;
         // The limit for a time without a write is derived from the undisturbed system.
         let run = self.run;
@@ -572,6 +572,10 @@ impl RunState<'_> {
 
     fn say(&self, line: &str) {
         self.status.borrow_mut().say(line);
+    }
+
+    fn step(&self, line: &str) {
+        self.status.borrow_mut().step(line);
     }
 }
 

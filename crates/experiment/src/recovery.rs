@@ -24,7 +24,7 @@ impl RunState<'_> {
         let result = cluster.mend(|done| mended.push(done));
         self.follow();
         for done in &mended {
-            self.say(done);
+            self.step(done);
         }
         result.map(|()| (!mended.is_empty()).then(|| since(self.epoch)))
     }
@@ -54,7 +54,7 @@ impl RunState<'_> {
         loads: &Loads,
     ) -> Result<Recovery, Error> {
         self.enter("settling");
-        self.say("healed; waiting for writes to succeed");
+        self.step("healed; waiting for writes to succeed");
         let (scenario, adapter) = (&self.run.scenario, &self.run.adapter);
         let (limit_ns, timeout) =
             (scenario.recovery_limit(adapter).0, scenario.recovery_timeout(adapter).0);

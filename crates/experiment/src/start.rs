@@ -198,7 +198,7 @@ impl RunState<'_> {
                 }
                 started => started?,
             }
-            self.say(leader::source(adapter.leader_source()));
+            self.step(leader::source(adapter.leader_source()));
         }
         let host =
             self.foreign.borrow().clone().unwrap_or_default().in_experiment(cluster, recorder)?;
@@ -211,7 +211,7 @@ impl RunState<'_> {
         let voter = (0..cluster.size()).find(|node| states().all(|it| it.0 != *node));
         for (node, state) in states() {
             let name = cluster.name(node);
-            self.say(&format!("changing the members: {name}: {}", state.word()));
+            self.step(&format!("changing the members: {name}: {}", state.word()));
             attached.births().inspect(|notifier| notifier.members(true));
             // A learner starts again without its data.
             announce_starts(cluster, attached);

@@ -4,9 +4,9 @@
 use super::clocks::seconds;
 use super::story::{Micros, Story, ViolationInfo};
 use raftq_common::text::shown;
-use raftq_kernel::terminal::color::{TextStyle, paint};
+use raftq_kernel::terminal::color::TextStyle;
+use raftq_kernel::terminal::output::Output;
 use serde::Serialize;
-use std::fmt::Write as _;
 
 /// The most later violations that are listed. The list of checks has all.
 const LATER_MAX: usize = 8;
@@ -51,25 +51,27 @@ impl<'s> Lead<'s> {
     }
 }
 
-/// The text for a terminal. It is empty if nothing is violated, and no node has panicked.
-#[must_use]
-pub fn text(story: &Story, color: bool) -> String {
-    let Lead { first, title, panics, before, later } = Lead::of(story);
-    let mut text = String::new();
+/// Writes it for a terminal, unless nothing is violated and no node has panicked. Only
+/// `with_later` are the later violations listed.
+pub fn write(story: &Story, output: &mut Output, with_later: bool) {
+    let Lead { first, title, panics, before, mut later } = Lead::of(story);
+    later.retain(|_| with_later);
     if let Some(first) = first {
-        let head = paint("First violation:", TextStyle::Bad, color);
-        let _ = writeln!(text, "\n{head} {}", shown(&title));
-        for sentence in [&first.said, &first.circumstances].iter().filter(|it| !it.is_empty()) {
-            let _ = writeln!(text, "  {}", shown(sentence));
+        output.heading(&format!("First violation: {}", shown(&title)), TextStyle::Bad);
+        for sentence in [&super::violations::gist(&first.said), &first.circumstances] {
+            output.sentence(&shown(sentence));
+        }
+        // The line of any other check has its evidence.
+        for message in first.evidence.iter().filter(|_| !first.invariant.is_empty()) {
+            output.verbatim(&format!("    {}", shown(message)));
         }
     }
-    for (head, rows) in [("In the logs", panics), ("Before it", before), ("After it", later)] {
+    for (head, rows) in [("In the logs:", panics), ("Before it:", before), ("After it:", later)] {
         if !rows.is_empty() {
-            let _ = writeln!(text, "{}{head}:", if text.is_empty() { "\n" } else { "" });
+            output.heading(head, TextStyle::Plain);
         }
         for row in rows {
-            let _ = writeln!(text, "  {:>9}  {}", row.time, shown(&row.text));
+            output.row(&format!("{:>9}", row.time), &shown(&row.text));
         }
     }
-    text
 }

@@ -48,7 +48,7 @@ mod wire;
 
 pub use builder::read_story;
 pub use directory::{Unreadable, is_recorded};
-pub use violations::headline;
+pub use violations::{gist, headline};
 
 use raftq_results::ownership;
 use std::fs;

@@ -29,6 +29,14 @@ pub fn headline(detail: &str) -> &str {
     end.filter(|_| line.ends_with(':')).map_or(line, |end| &line[..end])
 }
 
+/// The [`headline`] without the sentence that each violation of linearizability has.
+#[must_use]
+pub fn gist(detail: &str) -> String {
+    let proof = "Some order of the operations explains every response before it, and none explains \
+                 this one, too. ";
+    headline(detail).replace(proof, "")
+}
+
 /// Returns the violations of a story that is otherwise complete.
 pub(super) fn of(story: &Story, events: &[Event]) -> Vec<ViolationInfo> {
     let violated: Vec<&FindingInfo> =

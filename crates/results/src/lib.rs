@@ -12,6 +12,7 @@
 //! watcher_results              what an observer has seen
 //! wire_gaps                    what was not read on the wire
 //! failover failover_text       the times of each fault, and the downtime of the application
+//! harm                         what a violation means, and which is the worst
 //! hosts                        the hosts of a fleet
 //! summary verdicts timeline    the same as text; words for verdicts; clocks and phases
 //! recorder facts event         events.jsonl
@@ -35,6 +36,7 @@ pub mod facts;
 pub mod failover;
 pub mod failover_text;
 pub mod gap;
+pub mod harm;
 pub mod hosts;
 pub mod junit;
 pub mod obligations;

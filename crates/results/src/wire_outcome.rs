@@ -24,6 +24,18 @@ const RESTS_ON_PROPOSAL: &str =
     "; this rests on the description that raftq has proposed, so compare that with the source";
 const RESTS_ON_DESCRIPTION: &str = "; if a field means something else, correct the description";
 
+/// The detail of the check `invariants` without its remarks, and the remark on what it rests on.
+#[must_use]
+pub fn without_remarks(detail: &str) -> (&str, Option<&'static str>) {
+    let mut all = [RESTS_ON_PROPOSAL, RESTS_ON_DESCRIPTION].into_iter();
+    let caveat = all.find(|caveat| detail.ends_with(caveat));
+    let said = &detail[..detail.len() - caveat.map_or(0, str::len)];
+    let without_count = said.strip_suffix(MORE_ALARMS).and_then(|it| it.rsplit_once("; and "));
+    (without_count.map_or(said, |(said, _)| said), caveat.map(|it| it.trim_start_matches("; ")))
+}
+
+const MORE_ALARMS: &str = " more in the result of the run";
+
 /// The width of printed lists.
 const COLUMNS: usize = 90;
 
@@ -321,7 +333,7 @@ impl WireOutcome {
         let mut detail = match (self.alarms.as_slice(), why) {
             ([only], _) => only.said.clone(),
             ([first, more @ ..], _) => {
-                format!("{}; and {} more in the result of the run", first.said, more.len())
+                format!("{}; and {}{MORE_ALARMS}", first.said, more.len())
             }
             ([], Some(why)) => format!("{why} ({read})"),
             ([], None) => format!("{read}; of their tests {}", self.tests()),

@@ -98,7 +98,8 @@ impl Run {
         let (out, mark) = (directory.path().join("run"), unique("rqtest"));
         let mut all: Vec<OsString> = vec!["run".into(), scenario.into()];
         all.extend(["--out".into(), out.clone().into()]);
-        all.extend(args.iter().map(Into::into));
+        // Tests wait for events, and read the details of a result.
+        all.extend(args.iter().chain(&["--verbose"]).map(Into::into));
         let adapters = root().join("adapters").display().to_string();
         let process = Process::spawn(Launch {
             name: "raftq run".into(),

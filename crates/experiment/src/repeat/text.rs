@@ -1,6 +1,7 @@
 //! Formats a repetition for people: a line for each run as it ends, and the overall result.
 
 use raftq_common::number::to_u32;
+use raftq_common::text::counted;
 use raftq_kernel::terminal::color::{TextStyle, paint};
 use raftq_results::commands;
 use raftq_results::outcome::{ENVIRONMENT, HOLDS, NEVER_MATCHED, UNDECIDED, VIOLATED};
@@ -47,7 +48,7 @@ pub fn text(repeat: &Repeat, directory: &str, color: bool) -> String {
     let Repeat { scenario, adapter, nodes, seed, runs, asked, counts, .. } = repeat;
     let mut text = String::new();
     let made = match to_u32(runs.len()) {
-        n if n == *asked => format!("{n} runs"),
+        n if n == *asked => counted(n, "run"),
         n => format!("{n} of {asked} runs"),
     };
     let _ = writeln!(

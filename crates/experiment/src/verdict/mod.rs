@@ -1,5 +1,5 @@
 //! Builds the record of an experiment (`results/run_record.rs`) from its findings, and stores the
-//! verdict in `summary.json`. `verdict_text.rs` formats it for people.
+//! verdict in `summary.json`. `verdict_text/` formats it for people.
 //!
 //! ```text
 //! histories.rs  the checks of the clients' histories

@@ -28,8 +28,8 @@ impl TextStyle {
     #[must_use]
     pub fn of_verdict(word: &str) -> Self {
         match word {
-            "holds" => Self::Good,
-            "violated" | "failed" => Self::Bad,
+            "holds" | "fixed" | "reduced" | "works" => Self::Good,
+            "violated" | "failed" | "still there" => Self::Bad,
             "not made" => Self::Quiet,
             _ => Self::Doubt,
         }

@@ -1,6 +1,7 @@
 //! Output of raftq: text on stderr, results on stdout. Control characters in it are escaped.
 
 pub mod color;
+pub mod output;
 
 use raftq_common::text::{json_on_terminal, on_terminal};
 use std::io::{self, Write};
