@@ -60,7 +60,7 @@ def busy(args: argparse.Namespace) -> list[bool]:
 class Hunt:
     def __init__(self, args: argparse.Namespace, name: str, *words: str) -> None:
         self.log: Path = args.out / f"{name}.log"
-        command = [args.raftq, "hunt", *words, "--out", args.out / name]
+        command = [args.raftq, "hunt", *words, "--verbose", "--out", args.out / name]
         with self.log.open("wb") as log:
             self.process = subprocess.Popen(command, stdout=log, stderr=log)
 
@@ -69,8 +69,9 @@ class Hunt:
         if self.process.wait() not in (0, 1, 2):
             sys.exit(f"a hunt has failed; see {self.log}")
         text = self.log.read_text()
-        finds = re.findall(r"^violated: (.*) \(\d+x", text, re.MULTILINE)
-        suspicions = re.findall(r"^suspicion: (.*) \(\d+x", text, re.MULTILINE)
+        named = re.findall(r"^\d+\. (Suspicion)?.*?^  name +(.*?) \(in \d", text, re.MULTILINE | re.DOTALL)
+        finds = [name for doubt, name in named if not doubt]
+        suspicions = [name for doubt, name in named if doubt]
         runs = [f"{n} {word}" for word, n in re.findall(r"^  (\w+) +(\d+)$", text, re.MULTILINE)]
         cells = (", ".join(names) or "none" for names in (runs, finds, suspicions))
         print(f"| {self.log.stem} | {' | '.join(cells)} |", flush=True)

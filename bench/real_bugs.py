@@ -23,7 +23,9 @@ def main() -> None:
         parser.error(f"not in real-bugs.tsv: {', '.join(sorted(unknown))}")
     print("| bug | candidates |\n| --- | --- |", flush=True)
     for name in args.bugs:
-        out = hunt(BUGS[name]["adapter"], args)
+        adapter = BUGS[name]["adapter"]
+        words = ["--no-shrink", *(["--default-timeouts"] if ":" in adapter else [])]
+        out = hunt(adapter, args, words=words)
         found = [f"{out / run} after {at:.0f} s" for run, at in candidates(name, state(out))]
         print(f"| {name} | {', '.join(found) or 'none'} |", flush=True)
 

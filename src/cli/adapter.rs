@@ -4,7 +4,7 @@ use super::failed;
 use super::program::ProgramArg;
 use raftq_common::Error;
 use raftq_common::clock::interrupted;
-use raftq_common::text::on_terminal;
+use raftq_common::text::first_of;
 use raftq_control::status;
 use raftq_experiment::signal_watch::Listening;
 use raftq_experiment::{leader, loads};
@@ -14,6 +14,8 @@ use raftq_harness::workloads;
 use raftq_hunt::snapshot_check::{self, Seen};
 use raftq_kernel::process::rootless;
 use raftq_kernel::process::signals::{SignalPhase, Signals};
+use raftq_kernel::terminal::output::Output;
+use raftq_results::commands::privileged;
 use raftq_results::directory::Reserved;
 use raftq_results::outcome::BAD_INPUT;
 use std::collections::BTreeSet;
@@ -23,6 +25,9 @@ use std::sync::Arc;
 
 /// The exit code that a shell reports after Ctrl-C.
 const INTERRUPTED: u8 = 130;
+
+/// The most missing parts that are named without `--verbose`.
+const MISSING_MAX: usize = 5;
 
 /// The commands of `raftq adapter`.
 #[derive(Debug, clap::Subcommand)]
@@ -37,23 +42,37 @@ pub(super) enum AdapterCommand {
         adapter: String,
         #[command(flatten)]
         binary: ProgramArg,
+        /// List all that the adapter does not have
+        #[arg(long, short)]
+        verbose: bool,
     },
 }
 
-pub(super) fn run(AdapterCommand::Check { adapter, binary }: &AdapterCommand) -> ExitCode {
+pub(super) fn run(AdapterCommand::Check { adapter, binary, verbose }: &AdapterCommand) -> ExitCode {
+    status::set_verbosity(*verbose, status::Verbosity::Events);
     match check(adapter, binary.program.as_deref()) {
         Ok(_) if interrupted() => {
             status::put("raftq: interrupted; the nodes are stopped\n");
             ExitCode::from(INTERRUPTED)
         }
-        Ok(true) => ExitCode::SUCCESS,
-        Ok(false) => ExitCode::from(BAD_INPUT),
+        Ok(true) => {
+            let program = binary.program.iter().map(|program| format!("--program={program}"));
+            let words = Vec::from_iter(["hunt".into(), adapter.clone()].into_iter().chain(program));
+            status::print(&format!("next       {}\n", privileged(&words)));
+            ExitCode::SUCCESS
+        }
+        Ok(false) => {
+            line("next", "correct what FAILS in the adapter, and repeat this command");
+            ExitCode::from(BAD_INPUT)
+        }
         Err(error) => failed(&error),
     }
 }
 
 fn line(word: &str, text: &str) {
-    status::print_result(false, &format!("{word:<10} {}\n", on_terminal(text, false)));
+    let mut output = Output::for_stdout();
+    output.message(&format!("{word:<10} "), 11, text);
+    status::print_result(false, &output.finish());
 }
 
 /// Returns whether everything works.
@@ -120,9 +139,17 @@ fn check(name: &str, program: Option<&str>) -> Result<bool, Error> {
         try_snapshot(name, program, &directory.join("snapshot"));
     }
     missing.extend(adapter.protocol().is_none().then(|| "protocol (a hunt finds it)".to_owned()));
-    line("missing", &if missing.is_empty() { "nothing".into() } else { missing.join("; ") });
+    line("missing", &listed(&missing));
     allowed(&adapter, &works);
     Ok(is_right)
+}
+
+fn listed(missing: &[String]) -> String {
+    match missing.len() {
+        0 => "nothing".into(),
+        count if count <= MISSING_MAX || status::is_verbose() => missing.join("; "),
+        _ => first_of(missing, MISSING_MAX, "; ") + ", all optional; --verbose lists them",
+    }
 }
 
 fn try_snapshot(adapter: &str, program: Option<&str>, out: &Path) {

@@ -258,7 +258,7 @@ impl AttachArgs {
 
 /// Attaches, and prints the result.
 pub(super) fn run(args: &AttachArgs) -> ExitCode {
-    status::set_verbose(args.target.verbose);
+    status::set_verbosity(args.target.verbose, status::Verbosity::Events);
     if args.dry_run {
         return dry_run::run(args).unwrap_or_else(|code| code);
     }

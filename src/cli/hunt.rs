@@ -6,7 +6,7 @@ use super::running::RunningArgs;
 use clap::builder::PossibleValuesParser;
 use raftq_common::Error;
 use raftq_common::time::Nanos;
-use raftq_control::status::Status;
+use raftq_control::status::{self, Status, Verbosity};
 use raftq_core::rules::duration;
 use raftq_hunt::MoveSelection;
 use raftq_hunt::campaign::Hunt;
@@ -20,6 +20,7 @@ use std::process::ExitCode;
 /// Arguments of `raftq hunt`.
 #[derive(Clone, Debug, clap::Args)]
 #[command(mut_group("running", |group| group.conflicts_with_all(["node_args", "program"])))]
+#[expect(clippy::struct_excessive_bools, reason = "they are flags")]
 pub(super) struct HuntArgs {
     /// An adapter, such as etcd; or a scenario file, whose cluster, clients and checks are kept
     #[arg(value_name = "SCENARIO|ADAPTER")]
@@ -39,6 +40,9 @@ pub(super) struct HuntArgs {
     /// End with the first violation that is not known
     #[arg(long)]
     first: bool,
+    /// Do not use a part of the time to reduce and measure each find
+    #[arg(long)]
+    no_shrink: bool,
     /// Do not fail for the finds in this file, such as the finds.txt of an earlier hunt, or in this
     /// directory of finds
     #[arg(long, value_name = "FILE")]
@@ -122,6 +126,16 @@ struct Effort {
     /// Print only the result
     #[arg(long, short)]
     quiet: bool,
+    /// Also print each run, and all details of the result
+    #[arg(long, short)]
+    verbose: bool,
+}
+
+impl Effort {
+    fn status(&self) -> Status {
+        status::set_verbosity(self.verbose, Verbosity::Brief);
+        Status::new(self.quiet)
+    }
 }
 
 pub(super) fn hunt(args: HuntArgs) -> ExitCode {
@@ -153,11 +167,12 @@ pub(super) fn hunt(args: HuntArgs) -> ExitCode {
         run_timeout: args.effort.run_timeout.map(Into::into),
         seed: args.seed,
         wants_one: args.first,
+        reduces: !args.no_shrink,
         known: args.known,
         keeps_timeouts: args.default_timeouts,
         choice: MoveSelection::new(args.moves, args.random),
     };
-    let mut status = Status::new(args.effort.quiet);
+    let mut status = args.effort.status();
     let result =
         if args.running.dry_run { hunt.dry_run(&mut status) } else { hunt.run(&mut status) };
     let refused = hunt.running.as_ref().filter(|_| result.is_err());
@@ -178,7 +193,7 @@ pub(super) fn shrink(args: ShrinkArgs) -> ExitCode {
     let (jobs, lasts) = (effort.jobs, effort.lasts.into());
     let run_timeout = effort.run_timeout.map(Into::into);
     let shrink = Shrink { run, program, check, runs, jobs, lasts, run_timeout, out };
-    end(shrink.run(&mut Status::new(effort.quiet)))
+    end(shrink.run(&mut effort.status()))
 }
 
 pub(super) fn retest(args: RetestArgs) -> ExitCode {
@@ -190,7 +205,7 @@ pub(super) fn retest(args: RetestArgs) -> ExitCode {
         run_timeout: effort.run_timeout.map(Into::into),
         out,
     };
-    end(retest.run(&mut Status::new(effort.quiet)))
+    end(retest.run(&mut effort.status()))
 }
 
 fn end(result: Result<u8, Error>) -> ExitCode {

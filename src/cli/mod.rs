@@ -218,7 +218,7 @@ fn dispatch() -> ExitCode {
 }
 
 fn experiment(options: &run::RunOptions, job: run::Job) -> ExitCode {
-    status::set_verbose(options.verbose);
+    job.set_verbosity(options.verbose);
     match options.repeat {
         _ if options.running.dry_run => run::dry_run(&job),
         Some(times) => repeat::run(job, times, options.json),

@@ -114,6 +114,7 @@ enum FileKind {
 
 /// Writes the file, and prints what to do with it.
 pub(super) fn run(args: &NewArgs) -> ExitCode {
+    let mut flaw = None;
     let (file, text) = match &args.what {
         FileKind::Rules { file, .. } if file.exists() => (file, String::new()),
         FileKind::Rules { file, attach, adapter, deployment, fleet }
@@ -152,7 +153,10 @@ pub(super) fn run(args: &NewArgs) -> ExitCode {
         FileKind::Adapter { file, client } => (file, client.adapter()),
         FileKind::Protocol(args) if args.file.exists() => (&args.file, String::new()),
         FileKind::Protocol(args) => match protocol::text(args) {
-            Ok(text) => (&args.file, text),
+            Ok((text, own)) => {
+                flaw = own;
+                (&args.file, text)
+            }
             Err(error) => return super::failed(&error),
         },
     };
@@ -165,6 +169,10 @@ pub(super) fn run(args: &NewArgs) -> ExitCode {
     let written = File::create_new(file)
         .and_then(|mut file| file.write_all(text.replace("THIS_FILE", &name).as_bytes()));
     match written {
+        Ok(()) if let Some(flaw) = flaw => {
+            status::put(&format!("{name} is written, but only as a draft to correct\n"));
+            super::failed(&flaw)
+        }
         Ok(()) => {
             status::put(&format!("{name} is written; its first lines say how to use it\n"));
             ExitCode::SUCCESS

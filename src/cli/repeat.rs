@@ -100,7 +100,7 @@ impl Runner for ClusterRunner {
         let made = run::prepare_again(&self.first, &job, seed).and_then(run::execute);
         let (result, network_ended) = match made {
             Ok((summary, directory)) => {
-                report::around(&directory, "");
+                report::write_new(&directory);
                 let gap = summary.gaps.iter().find(|gap| gap.missing == Missing::Commits);
                 self.stopped = gap.map(|gap| gap.cause.clone());
                 let ended = summary.network.interrupted;

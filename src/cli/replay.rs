@@ -3,24 +3,21 @@
 use super::check::BudgetArg;
 use super::fleet::FleetRunArgs;
 use super::probe::ProbeArgs;
-use super::report;
 use super::run::{self, Job};
 use super::running::RunningArgs;
 use raftq_control::status;
 use raftq_datapath::capture::{CAPTURE_MAX, CaptureWord};
 use raftq_experiment::replay::Comparison;
-use raftq_experiment::verdict_text;
-use raftq_kernel::terminal::color;
 use raftq_results::directory::SCENARIO;
 use raftq_results::stored_run::StoredRun;
 use serde_json::json;
-use std::io;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
 /// Arguments of `raftq replay`.
 #[derive(Clone, Debug, clap::Args)]
 #[command(mut_arg("spread_clients", |it| it.conflicts_with("running")))]
+#[expect(clippy::struct_excessive_bools, reason = "they are flags")]
 pub(super) struct ReplayArgs {
     /// The directory of a run
     #[arg(value_name = "RUN")]
@@ -46,6 +43,9 @@ pub(super) struct ReplayArgs {
     /// Print only warnings and the result
     #[arg(long, short)]
     quiet: bool,
+    /// Also print each event, each rule and load, and the elections
+    #[arg(long, short)]
+    verbose: bool,
     #[command(flatten)]
     fleet: FleetRunArgs,
     #[command(flatten)]
@@ -83,13 +83,13 @@ pub(super) fn run(args: &ReplayArgs) -> ExitCode {
         running_words: [args.running.words(), args.fleet.words()].concat(),
         probe: args.probe.or_recorded(application.as_ref()),
     };
+    job.set_verbosity(args.verbose);
     let (summary, directory) = match run::perform(&job) {
         Ok(made) => made,
         Err(error) => return error.code.into(),
     };
     let compared = Comparison::of(&args.run, &directory);
-    let text = verdict_text::text(&summary, color::color(&io::stdout()));
-    let text = report::around(&directory, &text);
+    let text = run::result_text(&job, &summary, &directory);
     let text = if args.json {
         let both = json!({ "run": &summary, "compared": &compared });
         serde_json::to_string_pretty(&both).unwrap_or_default() + "\n"

@@ -4,7 +4,9 @@ use super::bad_input;
 use raftq_control::status;
 use raftq_experiment::repeat::Repeat;
 use raftq_kernel::terminal::color;
+use raftq_kernel::terminal::output::Output;
 use raftq_report::compare::Comparison;
+use raftq_report::story::Story;
 use raftq_results::directory::REPORT;
 use raftq_results::outcome::{BAD_INPUT, ENVIRONMENT, HOLDS};
 use raftq_results::ownership;
@@ -141,18 +143,23 @@ fn lost_since_report(directory: &Path) -> Option<String> {
     })
 }
 
-/// Writes the report of a run that has just ended. Returns the text of its result, with the first
-/// violation before it and the report's path after it. A failure is reported, and does not change
-/// the run's result.
-pub(super) fn around(directory: &Path, result: &str) -> String {
-    let story = raftq_report::read_story(directory);
-    let color = color::color(&io::stdout());
-    let lead = story.as_ref().map_or_default(|story| raftq_report::lead::text(story, color));
-    match story.and_then(|story| raftq_report::write(&story, directory, None)) {
-        Ok(path) => format!("{lead}{result}  report    {}\n", path.display()),
-        Err(why) => {
-            status::put(&format!("raftq: warning: no report was written: {why}\n"));
-            lead + result
-        }
-    }
+/// Writes the report of a run that has just ended. Returns its story and its path. A failure is
+/// reported, and does not change the run's result.
+pub(super) fn write_new(directory: &Path) -> Option<(Story, PathBuf)> {
+    let written = raftq_report::read_story(directory).and_then(|story| {
+        let path = raftq_report::write(&story, directory, None)?;
+        Ok((story, path))
+    });
+    let warn = |why| status::put(&format!("raftq: warning: no report was written: {why}\n"));
+    written.map_err(warn).ok()
+}
+
+/// Writes the report of a session without a verdict of its own. Returns `text`, with the first
+/// violation before it and the path of the report after it.
+pub(super) fn around(directory: &Path, text: &str) -> String {
+    let Some((story, path)) = write_new(directory) else { return text.to_owned() };
+    let mut lead = Output::for_stdout();
+    raftq_report::lead::write(&story, &mut lead, true);
+    lead.gap();
+    format!("{}{text}  report    {}\n", lead.finish(), path.display())
 }

@@ -9,26 +9,26 @@ use super::report;
 use super::running::RunningArgs;
 use raftq_common::Error;
 use raftq_common::time::Nanos;
-use raftq_control::status;
+use raftq_control::status::{self, Verbosity};
 use raftq_core::rules::{Report, SetArg, Source};
 use raftq_datapath::capture::{CAPTURE_MAX, CaptureWord};
+use raftq_experiment::Experiment;
 use raftq_experiment::repeat::TIMES_MAX;
 use raftq_experiment::replay::Recipe;
 use raftq_experiment::running::{Running, Wanted};
 use raftq_experiment::verdict::Summary;
-use raftq_experiment::{Experiment, verdict_text};
+use raftq_experiment::verdict_text::VerdictText;
 use raftq_fleet::Pace;
 use raftq_fleet::controller::Settings;
 use raftq_harness::adapter::{Adapter, of_scenario};
 use raftq_kernel::control_socket::listener::Listen;
 use raftq_kernel::process::rootless;
-use raftq_kernel::terminal::color;
+use raftq_kernel::terminal::output::Output;
 use raftq_results::directory::{Reserved, SEED, is_free};
 use raftq_results::outcome::{BAD_INPUT, ENVIRONMENT, UNDECIDED};
 use raftq_results::recipe::RunningOptions;
 use raftq_results::stored_run::StoredRun;
 use raftq_scenario::{Replacements, Scenario, TopologyWord};
-use std::io;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -118,7 +118,7 @@ pub(super) struct RunOptions {
     /// Print only warnings and the result
     #[arg(long, short)]
     pub(super) quiet: bool,
-    /// Also print how raftq works: namespaces, its guardian, isolation of nodes
+    /// Also print each event, each rule and load, the elections, and how raftq works
     #[arg(long, short)]
     pub(super) verbose: bool,
     #[command(flatten)]
@@ -173,6 +173,12 @@ pub(super) struct Job {
 }
 
 impl Job {
+    /// Sets how much this process prints. An operator sees each event in a running cluster.
+    pub(super) fn set_verbosity(&self, is_verbose: bool) {
+        let usual = if self.running.is_some() { Verbosity::Events } else { Verbosity::Brief };
+        status::set_verbosity(is_verbose, usual);
+    }
+
     /// A run of a scenario from which a protocol is proposed.
     pub(super) fn survey(name: &Path, text: &'static str) -> Self {
         let command = <RunOptions as clap::Args>::augment_args(clap::Command::new("run"));
@@ -238,14 +244,26 @@ fn times() -> impl clap::builder::TypedValueParser<Value = u32> {
 pub(super) fn run(job: &Job, json: bool) -> ExitCode {
     match perform(job) {
         Ok((summary, directory)) => {
-            let text = verdict_text::text(&summary, color::color(&io::stdout()));
-            let text = if job.hunted.is_some() { text } else { report::around(&directory, &text) };
+            let text = result_text(job, &summary, &directory);
             let text = raftq_results::gap::for_operator(&summary.gaps) + &text;
             status::print_result(json, &if json { summary.json() } else { text });
             ExitCode::from(summary.exit_code)
         }
         Err(error) => ExitCode::from(error.code),
     }
+}
+
+/// Writes the report of a run that has just ended, and returns its result for people.
+pub(super) fn result_text(job: &Job, summary: &Summary, directory: &Path) -> String {
+    let written = job.hunted.is_none().then(|| report::write_new(directory)).flatten();
+    let (story, report) = written.unzip();
+    let (mut output, is_verbose) = (Output::for_stdout(), status::is_verbose());
+    let is_local = job.running.is_none() && job.fleet.is_none();
+    let text = VerdictText { summary, report: report.as_deref(), is_local, is_verbose };
+    text.write(&mut output, |output| {
+        story.inspect(|story| raftq_report::lead::write(story, output, is_verbose));
+    });
+    output.finish()
 }
 
 /// Prints what it would do to a running cluster.

@@ -109,19 +109,38 @@ pub(super) fn begun_faults(
     facts: impl Iterator<Item = TimedFact>,
     until_ns: u64,
 ) -> Vec<Faults> {
-    let begins = |it: &TimedFact| matches!(it.fact, Fact::Active { .. } | Fact::Ordered { .. });
-    let begun: BTreeSet<String> =
-        facts.filter(|it| it.run_ns <= until_ns && begins(it)).map(|it| it.rule).collect();
-    let steps: Vec<_> = (1..).zip(steps).collect();
-    let of_episode = |(steps, planned): (&[(usize, &Written)], &Faults)| {
-        let taken = steps.iter().filter(|(number, step)| begun.contains(&step.name(*number)));
-        let mut all: Faults = taken.filter_map(|it| it.1.action()).flat_map(of_action).collect();
+    let of_episode = |(taken, planned): (Vec<&Written>, &Faults)| {
+        let mut all: Faults =
+            taken.iter().filter_map(|it| it.action()).flat_map(of_action).collect();
         if all.contains(&Fault::PowerFailure) {
             all.extend(planned.get(&Fault::FirstStart));
         }
         all
     };
-    steps.split_inclusive(|it| *it.1 == Written::Heal).zip(planned).map(of_episode).collect()
+    begun_steps(steps, facts, until_ns).into_iter().zip(planned).map(of_episode).collect()
+}
+
+/// The steps of each episode, without those whose fault has not begun until this time.
+pub(super) fn begun_steps(
+    steps: &[Written],
+    facts: impl Iterator<Item = TimedFact>,
+    until_ns: u64,
+) -> Vec<Vec<&Written>> {
+    let begins = |it: &TimedFact| matches!(it.fact, Fact::Active { .. } | Fact::Ordered { .. });
+    let begun: BTreeSet<String> =
+        facts.filter(|it| it.run_ns <= until_ns && begins(it)).map(|it| it.rule).collect();
+    let is_taken = |(number, step): &&(usize, &Written)| {
+        step.action().is_none() || begun.contains(&step.name(*number))
+    };
+    let steps: Vec<_> = (1..).zip(steps).collect();
+    let episodes = steps.split_inclusive(|it| *it.1 == Written::Heal);
+    episodes.map(|episode| episode.iter().filter(is_taken).map(|it| it.1).collect()).collect()
+}
+
+/// How much a scenario asks of a system: its worst family of faults, and the number of its faults.
+pub(super) fn severity(scenario: &EditableScenario) -> (usize, usize) {
+    let worst = rank(&of_scenario(scenario)).map_or(0, |rank| FAMILIES.len() - rank);
+    (worst, scenario.actions().count())
 }
 
 /// The episode with the worst fault from the first operation of the evidence until the violation.

@@ -1,11 +1,15 @@
 //! `raftq hunt`: runs one plan after the other, and keeps the violations.
 
 mod confirm;
+mod progress;
+mod protocol;
 pub(crate) mod record;
+mod reduce;
 mod repeated_finds;
 mod resume;
+mod time_spent;
 
-use super::fault::{self, Fault};
+use super::fault::Fault;
 use super::finds::Known;
 use super::jobs::Jobs;
 use super::plan::{Plan, Scope};
@@ -26,7 +30,6 @@ use raftq_experiment::running::Wanted;
 use raftq_fleet::Pace;
 use raftq_fleet::controller::Settings;
 use raftq_harness::adapter::of_scenario;
-use raftq_kernel::terminal::color::{Line, TextStyle, bar};
 use raftq_nemesis::permission::ONLY_MINORITY;
 use raftq_results::facts::Fact;
 use raftq_results::gap::Missing;
@@ -34,10 +37,12 @@ use raftq_results::outcome::{BAD_INPUT, HOLDS, UNDECIDED};
 use raftq_results::stored_run::StoredRun;
 use raftq_results::verdict_stored::Summary;
 use raftq_scenario::{Replacements, Scenario, is_scenario};
+use reduce::Reductions;
 use repeated_finds::avoid_repeats;
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use time_spent::TimeSpent;
 
 /// How often a node is probed during an election, and the longest time between two probes. More
 /// would take the CPU time of further clusters.
@@ -47,6 +52,9 @@ const POLL_MAX_MS: u64 = 250;
 
 /// A hunt ends after this many runs in a row without a result, or its first two.
 const FAILURES_MAX: u32 = 10;
+
+/// Why a hunt has taken longer.
+const REDUCED: &str = "reduced a find";
 
 /// What to hunt in, and how.
 #[derive(Debug)]
@@ -73,6 +81,8 @@ pub struct Hunt {
     pub seed: u64,
     /// Whether it ends with the first violation.
     pub wants_one: bool,
+    /// Whether it reduces and measures its finds.
+    pub reduces: bool,
     /// The file with the finds that do not count.
     pub known: Option<PathBuf>,
     /// Whether the adapter's variant with short timeouts is left aside.
@@ -81,6 +91,17 @@ pub struct Hunt {
     pub choice: MoveSelection,
     /// Its directory.
     pub out: PathBuf,
+}
+
+/// A hunt before its first run.
+struct Opened {
+    state: State,
+    runs: Runs<Plan>,
+    time: TimeSpent,
+    /// How many of its violations are not new.
+    known: usize,
+    /// The part of `--for` that the search for a protocol has used.
+    surveyed: Duration,
 }
 
 impl Hunt {
@@ -175,13 +196,9 @@ impl Hunt {
         budget.ends_series()
     }
 
-    /// Opens the directory, and does all that comes before the first run. Also returns how many
-    /// finds are not new.
-    fn open(
-        &self,
-        space: &mut Space,
-        status: &mut Status,
-    ) -> Result<(State, Runs<Plan>, usize), Error> {
+    /// Opens the directory, and does all that comes before the first run.
+    fn open(&self, space: &mut Space, status: &mut Status) -> Result<Opened, Error> {
+        space.remarks().for_each(|remark| status.say(remark));
         let mut cluster = space.setups[0]["cluster"].clone();
         if let Some((wanted, _)) = &self.running {
             cluster["running"] = serde_json::json!(wanted.target);
@@ -194,32 +211,48 @@ impl Hunt {
         // The adapter may have lost a setting or a call since these runs were planned.
         state.planned.retain(|plan| plan.check_adapter().is_ok());
         let mut runs = Runs::new(&self.out, self.run_timeout)?;
-        let others = self.resume(&mut state, &mut runs, status)?;
+        let mut time = TimeSpent::start(&state);
+        let others = self.resume((space, &mut state), &mut runs, (status, &mut time))?;
         state.coverage.list_settings(space.setting_labels());
-        let before = state.new_finds();
+        let known = state.new_finds();
         for (plan, ended) in others {
-            status.say(&self.record(&mut state, &plan, &ended)?);
+            self.record(&mut state, &plan, &ended, status)?;
         }
         if state.count() > 0 {
             status.say(&format!("going on after run {} in {}", state.count(), self.out.display()));
         }
         state.save(&self.out)?;
-        self.find_protocol(space, &mut state, &mut runs, status)?;
+        let before_survey = now();
+        self.find_protocol(space, &mut state, &mut runs, (status, &time))?;
+        // A survey is part of the hunt's time, but leaves half of that to the runs.
+        let surveyed = since(before_survey).min(self.lasts / 2);
+        if since(before_survey) > surveyed + Duration::from_secs(1) {
+            time.add_extra("captured messages to find the protocol");
+        }
         // The user may have corrected the description since these runs were planned.
         let described = state.planned.iter_mut();
         for old in described.filter_map(|it| it.scenario.pointer_mut("/cluster/protocol")) {
             old.clone_from(&space.setups[0]["cluster"]["protocol"]);
         }
         avoid_repeats(space, &mut state, status);
-        Ok((state, runs, before))
+        if let Some(fleet) = self.fleet.clone() {
+            runs.use_fleet(fleet, self.jobs)?;
+        }
+        Ok(Opened { state, runs, time, known, surveyed })
     }
 
     /// Draws the conclusions from a new result, and writes the files.
-    fn save(&self, space: &mut Space, state: &mut State, status: &mut Status) -> Result<(), Error> {
+    fn save(
+        &self,
+        space: &mut Space,
+        (state, time): (&mut State, &TimeSpent),
+        status: &mut Status,
+    ) -> Result<(), Error> {
+        time.update(state);
         avoid_repeats(space, state, status);
         state.sources.accept(&self.out.join(survey::FILE));
         state.save(&self.out)?;
-        page::save(state, &self.out)
+        page::save(state, &self.out, self.running.as_ref().map_or(&[], |(_, options)| options))
     }
 
     /// `options` name the running cluster in the commands that the result prints.
@@ -229,25 +262,13 @@ impl Hunt {
         status: &mut Status,
         options: &[String],
     ) -> Result<u8, Error> {
-        space.remarks().for_each(|remark| status.say(remark));
-        let (has_survey, opened) = (space.unread.is_some(), now());
-        let (mut state, mut runs, known) = self.open(space, status)?;
-        // A survey is part of the hunt's time, but leaves half of that to the runs.
-        let surveyed =
-            (has_survey && state.seconds == 0.0).then(|| since(opened).min(self.lasts / 2));
-        if let Some(fleet) = self.fleet.clone() {
-            runs.use_fleet(fleet, self.jobs)?;
-        }
-        let mut jobs = Jobs::new(self.jobs);
-        let seconds = state.seconds;
+        let Opened { mut state, mut runs, mut time, known, surveyed } = self.open(space, status)?;
+        let (mut jobs, mut reductions) = (Jobs::new(self.jobs), Reductions::new(self));
         let mut rng = Rng::with_seed(self.seed ^ state.count().rotate_left(32));
-        let faults = fault::list(space.faults.iter().copied());
-        let count = runs.capacity().map_or_else(|| jobs.text(), |it| format!("{it} at a time"));
-        status.say(&format!("hunting, {count}; Ctrl-C ends it. Faults: {faults}"));
+        self.say_start(space, runs.capacity(), &jobs, status);
         let (earlier, mut last_error) = (state.count(), None);
         let mut waiting = VecDeque::from(state.planned.clone());
-        let (mut began, mut failures) =
-            (now().saturating_sub(surveyed.unwrap_or_default()), FAILURES_MAX - 2);
+        let (mut began, mut failures) = (now().saturating_sub(surveyed), FAILURES_MAX - 2);
         let (mut suspicions, mut is_interrupted) = (Suspicions::default(), false);
         while !(self.wants_one && state.new_finds() > known) {
             // Read once, so that every job gets a run however long planning takes.
@@ -264,10 +285,18 @@ impl Hunt {
             {
                 let ends_at = began.saturating_add(self.lasts);
                 let end = self.confirm(&one, ends_at, (space, &mut state), &mut runs, status)?;
-                self.save(space, &mut state, status)?;
+                (now() > ends_at).then(|| time.add_extra("repeated a suspicion"));
+                self.save(space, (&mut state, &time), status)?;
                 if has_to_end(end, None, &state, status)? {
                     break;
                 }
+                continue;
+            }
+            let reduces = !left.is_zero() && reductions.is_due(self, &state);
+            if reduces && runs.count() == 0 {
+                reductions.make_next(self, &mut state, (status, false))?;
+                (since(began) > self.lasts).then(|| time.add_extra(REDUCED));
+                self.save(space, (&mut state, &time), status)?;
                 continue;
             }
             let is_late = since(began) > self.lasts.saturating_add(space.time_to_finish());
@@ -275,7 +304,7 @@ impl Hunt {
                 is_interrupted = true;
                 runs.interrupt();
             }
-            let is_open = !left.is_zero() && suspicions.waiting.is_empty();
+            let is_open = !left.is_zero() && suspicions.waiting.is_empty() && !reduces;
             while is_open && has_room(&runs, &jobs) {
                 let plan = match take_waiting(&mut waiting, &mut state.efforts) {
                     None => self.plan(space, &mut state, left, &mut rng)?,
@@ -288,19 +317,18 @@ impl Hunt {
             if !runs.is_active() {
                 break;
             }
-            if status.is_due(clock::now_ns()) {
-                status.put_line(&self.progress(&state, runs.episodes(), since(began)));
-            }
+            self.show_progress((&state, &mut runs), since(began), (status, &mut time));
             let Some((plan, ended)) = runs.poll() else { continue };
             jobs.learn(ended.result.as_ref().ok().and_then(|summary| summary.host.as_ref()));
             let no_room = self.spend(&ended);
-            state.seconds = seconds + since(began).as_secs_f64();
+            time.update(&mut state);
             if let Some(note) = self.leave_out(space, &plan, &ended) {
                 state.adjust(note, status);
                 last_error = ended.result.as_ref().err().cloned().or(last_error);
                 self.record_left_out(&mut state, (&plan, &ended), status)?;
                 if state.count() == 0 {
                     began = now();
+                    time.add_extra("begun again after a run that did not count");
                 }
                 continue;
             }
@@ -311,73 +339,43 @@ impl Hunt {
                 return Err(error.clone());
             }
             let episodes = episodes::begun(&ended.run(), None);
-            status.say(&self.record(&mut state, &plan, &ended)?);
+            self.record(&mut state, &plan, &ended, status)?;
+            reductions.rename_runs(&mut state);
             suspicions.add(&state, (&plan, &ended), episodes)?;
             waiting.extend(plan_on_default_disk(space, &mut state, &plan));
-            self.save(space, &mut state, status)?;
+            self.save(space, (&mut state, &time), status)?;
             if has_to_end(no_room, self.left_fault(&ended), &state, status)? {
                 break;
             }
         }
         let is_lost = runs.capacity() == Some(0);
+        runs.cancel();
+        self.reduce_rest(reductions, (space, &mut state), (began, &mut time), status)?;
         drop(runs);
         status.clear();
         // What earlier hunts have shown says nothing about a system that no longer starts.
         if let Some(error) = last_error.filter(|_| state.count() == earlier) {
             return Err(error);
         }
-        status::print(&state.text(&self.out, options));
+        self.print_result((&mut state, &time), options)?;
         if is_lost && state.new_finds() == 0 {
             return Err(Error::with_hint("all hosts were lost", "see the logs of their agents"));
         }
         Ok(state.exit_code())
     }
 
-    /// Lets the runs of an adapter without a protocol read the wire, if one proves itself.
-    fn find_protocol(
+    /// Reduces the finds that are left at the end of a search that `began` at this time.
+    fn reduce_rest(
         &self,
-        space: &mut Space,
-        state: &mut State,
-        runs: &mut Runs<Plan>,
+        mut reductions: Reductions,
+        (space, state): (&mut Space, &mut State),
+        (began, time): (Duration, &mut TimeSpent),
         status: &mut Status,
     ) -> Result<(), Error> {
-        let Some(adapter) = space.unread.take() else { return Ok(()) };
-        let (file, kept) = (self.out.join(survey::FILE), self.out.join(survey::RUN));
-        if !file.exists() && state.count() == 0 {
-            status.say("the adapter has no `protocol`: capturing writes and elections to find it");
-            let scenario =
-                survey::scenario(&adapter, &state.cluster, space.faults.contains(&Fault::Kill));
-            runs.options = vec!["--survey".into()];
-            runs.start(Plan { scenario: scenario.clone(), ..Plan::default() }, &scenario)?;
-            let Some((plan, ended)) = runs.wait() else { return Ok(()) };
-            let described = match &ended.result {
-                // The nodes of a fleet need not run here.
-                Err(error) if self.fleet.is_none() => return Err(error.clone()),
-                Err(error) => Err(error.clone()),
-                Ok(summary) => {
-                    state.is_in_memory = summary.is_in_memory;
-                    state.learn_failover(survey::failover_ms(&ended.run()));
-                    state.learn_responses(summary.calls.iter().map(|(_, counts)| counts));
-                    survey::keep_capture(&ended.run(), &kept)?;
-                    if violated(summary).next().is_some() {
-                        status.say(&self.record(state, &plan, &ended)?);
-                    }
-                    survey::describe(&adapter, &self.out)
-                }
-            };
-            let note = match described {
-                Ok(proposal) => format!("{}; it is in {}", proposal.choice, file.display()),
-                Err(error) if adapter.leader_source().is_none() => {
-                    let message = format!("nothing shows the leader, so no hunt begins: {error}");
-                    return Err(Error::input(message));
-                }
-                Err(error) => format!("the wire is not read, and moves aim at packets: {error}"),
-            };
-            status.say(&note);
-            state.notes = [note].into();
-            state.save(&self.out)?;
+        while reductions.make_next(self, state, (status, since(began) >= self.lasts))? {
+            time.add_extra(REDUCED);
+            self.save(space, (state, time), status)?;
         }
-        survey::known(&self.out)?.into_iter().for_each(|protocol| space.read_with(protocol));
         Ok(())
     }
 
@@ -430,24 +428,6 @@ impl Hunt {
             Ok(it) => Some(it.gaps.iter().find(|gap| is_left(gap.missing))?.cause.clone()),
             Err(error) => acts_on_nodes.then(|| error.to_string()),
         }
-    }
-
-    fn progress(&self, state: &State, episodes: u64, lasted: Duration) -> Line {
-        let left = self.lasts.saturating_sub(lasted).as_secs_f64();
-        let share = 1.0 - left / self.lasts.as_secs_f64().max(1e-3);
-        let found = state.new_finds();
-        let time =
-            if left > 0.0 { format!("{left:.0} s left") } else { "finishing its episodes".into() };
-        Line::new()
-            .piece("hunting", TextStyle::Strong, 9)
-            .piece(bar(share, 12), TextStyle::Quiet, 1)
-            .piece(time, TextStyle::Plain, 7)
-            .piece(state.effort_with(episodes), TextStyle::Plain, 5)
-            .piece(
-                format!("{found} violated"),
-                if found > 0 { TextStyle::Bad } else { TextStyle::Plain },
-                8,
-            )
     }
 
     fn space(&self) -> Result<Space, Error> {

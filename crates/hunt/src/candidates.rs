@@ -98,7 +98,7 @@ impl CandidateRuns<'_> {
 
     fn count(&mut self, candidate: &mut Candidate, ended: Ended) {
         if let Err(error) = &ended.result {
-            self.status.say(&format!("a run has no result: {}", first_line(&error.to_string())));
+            self.status.step(&format!("a run has no result: {}", first_line(&error.to_string())));
             self.failure = Some(error.clone());
         }
         let symptom = ended.result.iter().flat_map(Symptom::all).find(|it| it.name == self.wanted);

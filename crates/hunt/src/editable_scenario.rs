@@ -13,6 +13,9 @@ use std::path::Path;
 
 pub(super) use super::written_time::Time;
 
+/// No load is made busier than so many requests per second.
+const RATE_MAX: u64 = 2_000;
+
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct EditableScenario {
@@ -185,6 +188,16 @@ impl EditableScenario {
     pub(super) fn control(&self, lasts: Time) -> Self {
         let Self { cluster, load, warm_up, settle, .. } = self.clone();
         Self { cluster, load, warm_up, settle, lasts: Some(lasts), ..Self::default() }
+    }
+
+    /// With so many times the rate of each load that has one.
+    pub(super) fn busier(mut self, times: u64) -> Self {
+        for rate in self.load.iter_mut().filter_map(|load| load.rest.get_mut("rate")) {
+            if let Ok(own @ 1..RATE_MAX) = text(rate).parse::<u64>() {
+                *rate = (own * times).min(RATE_MAX).into();
+            }
+        }
+        self
     }
 
     /// Without what only a hunt needs.

@@ -70,6 +70,10 @@ impl Written {
         self.parts()?.rest.get("do")
     }
 
+    pub(super) fn action_mut(&mut self) -> Option<&mut Value> {
+        if let Self::Step(parts) = self { parts.rest.get_mut("do") } else { None }
+    }
+
     pub(super) fn expects_commit(&self) -> bool {
         self.parts().is_some_and(|parts| parts.expects.is_some())
     }

@@ -1,30 +1,30 @@
 //! The violations of a hunt: which of them are the same bug, and which are known.
 
+mod known;
+
 use super::blame::{self, faults_of};
 use super::editable_scenario::EditableScenario;
 use super::fault::Fault;
-use super::find_file;
+use super::fault_words::{self, FIRST_START};
 use super::moves::message_of;
 use super::pairs::attempt::begun_pairs;
 use super::pairs::evidence::last_file_operations;
 use super::plan::Plan;
 use super::situations::Observations;
 use super::symptom::{Symptom, evidence_of, is_about_time, is_within, violated};
-use raftq_common::Error;
 use raftq_common::check::CheckName;
-use raftq_harness::{input, text};
 use raftq_report::cause::time_of;
 use raftq_report::headline;
+use raftq_results::harm::Harm;
 use raftq_results::stored_run::StoredRun;
 use raftq_results::verdict_stored::Summary;
-use raftq_scenario::Replacements;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
 
-/// The file in which a hunt lists its finds, and the largest size of such a file.
+pub use known::Known;
+
+/// The file in which a hunt lists its finds.
 pub(super) const FILE: &str = "finds.txt";
-const FILE_MAX: u64 = 1 << 20;
 
 /// After this line of such a file, names are precise. Earlier releases take it for a comment.
 pub(super) const HEADER: &str = "# raftq_finds: 2";
@@ -47,6 +47,12 @@ pub(super) struct ViolatingRun {
     /// The moves of the episode that is to blame.
     #[serde(default)]
     pub(super) moves: Vec<String>,
+    /// The faults that this episode had begun, in plain words.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) faults: Vec<String>,
+    /// What a reduction of this run has shown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) reduced: Option<Reduced>,
     /// How many episodes had begun by the violation. Only the hunt that made the run knows that.
     #[serde(skip)]
     pub(super) episodes: usize,
@@ -94,6 +100,18 @@ pub(super) struct ViolatingRun {
     pub(super) is_unproven: bool,
 }
 
+/// What the reduction of a run has shown.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Reduced {
+    /// The fewest faults with which the violation has occurred again, if it has.
+    pub(super) faults: Option<Vec<String>>,
+    /// Whether each of them was left out, and it has not occurred then.
+    pub(super) are_needed: bool,
+    /// Whether its rate is known, so that a fix can be proved.
+    pub(super) is_measured: bool,
+}
+
 impl ViolatingRun {
     /// The violation of a run, if it has one. A `doubt` takes its place.
     pub(super) fn of(
@@ -130,6 +148,15 @@ impl ViolatingRun {
         } else {
             blame::family(&faults)
         };
+        let mut words = match blamed {
+            Some(_) if plan.moves.is_empty() => fault_words::of_scenario(&scenario),
+            _ => {
+                let begun = blame::begun_steps(&scenario.steps, run.facts(), end);
+                let own = blamed.and_then(|episode| begun.get(episode));
+                fault_words::of_steps(own.into_iter().flatten().copied())
+            }
+        };
+        words.extend((Fault::named(&after) == Some(Fault::FirstStart)).then(|| FIRST_START.into()));
         let mut moves = blamed.and_then(|it| plan.moves.get(it)).cloned().unwrap_or_default();
         let was_read = |name: &str| message_of(name).is_none_or(|kind| shown.kinds.contains(&kind));
         let begin_of = |episode: usize| shown.begun.get(episode).copied().unwrap_or(u64::MAX);
@@ -150,6 +177,8 @@ impl ViolatingRun {
             is_unproven,
             seconds: 0.0,
             moves,
+            faults: words,
+            reduced: None,
             episodes: blamed.map_or(0, |_| shown.begun.partition_point(|at| *at <= end)),
             settings: super::settings::all_drawn(&plan.scenario),
             files: last_file_operations(facts.into_iter()),
@@ -219,6 +248,29 @@ impl ViolatingRun {
         self.name.split('-').next().and_then(|number| number.parse().ok()).unwrap_or_default()
     }
 
+    /// Takes the fault from the `name` that a reduction has given to its find.
+    pub(super) fn rename(&mut self, name: &str) {
+        if name == NOTHING_STORED {
+            return;
+        }
+        name.split_once(" after ").unwrap_or_default().1.clone_into(&mut self.after);
+        self.forgets &= restarts(&self.after);
+        if Fault::named(blame::ending_of(&self.after)) != Some(Fault::PowerFailure) {
+            self.is_strict = None;
+        }
+    }
+
+    /// Removes what only messages have shown. Returns whether any violation is left.
+    pub(super) fn forget_messages(&mut self) -> bool {
+        self.symptoms.retain(|(name, _)| !Harm::is_on_wire(name));
+        self.cause.clear();
+        self.reduced = None;
+        let Some((name, detail)) = self.symptoms.first() else { return false };
+        self.detail.clone_from(detail);
+        // No run has confirmed it.
+        !is_about_time(name)
+    }
+
     /// The name of its bug.
     pub(super) fn key(&self) -> String {
         name(self.what(), &self.after)
@@ -276,64 +328,6 @@ pub(super) fn further_symptoms(shown: &ViolatingRun, all: &[&ViolatingRun]) -> V
         format!("{name}{doubt} in {run}: {}", headline(detail))
     };
     new.map(line).collect()
-}
-
-/// The finds that the user knows, by their names, and whether each name is precise.
-#[derive(Debug, Default)]
-pub struct Known(BTreeMap<String, bool>);
-
-impl Known {
-    /// Reads a file with one name on each line. `#` begins a comment. Of a find or a directory
-    /// of finds, it reads their names.
-    pub fn read(path: &Path) -> Result<Self, Error> {
-        let read = || -> Result<String, Box<dyn std::error::Error>> {
-            Ok(text::decode(input::read(path, FILE_MAX)?)?)
-        };
-        let is_find = || read().is_ok_and(|it| it.lines().any(|line| line.starts_with("find:")));
-        let is_precise = path.is_dir() || is_find();
-        let text = if is_precise {
-            let (all, _) = find_file::collect(path, &Replacements::default())?;
-            all.into_iter().filter_map(|it| Some(it.find.name? + "\n")).collect()
-        } else {
-            read().map_err(|e| Error::input(format!("{}: {e}", path.display())))?
-        };
-        Self::parse(&text, is_precise).map_err(|(number, line)| {
-            Error::input_with_hint(
-                format!("{}:{number}: `{}` is no find", path.display(), text::shown(&line)),
-                format!("copy its line from the {FILE} of a hunt, such as `durable after kill`"),
-            )
-        })
-    }
-
-    fn parse(text: &str, mut is_precise: bool) -> Result<Self, (usize, String)> {
-        let mut all = BTreeMap::new();
-        for (number, line) in (1..).zip(text.replace("\r\n", "\n").split(['\n', '\r'])) {
-            is_precise |= line.split_whitespace().eq(HEADER.split(' '));
-            let line = line.split('#').next().unwrap_or_default().to_lowercase();
-            let words: Vec<&str> = line.split_whitespace().collect();
-            let name = match words[..] {
-                [] => continue,
-                [what] => what.into(),
-                [what, "after", fault] if !faults_of(fault).is_empty() => {
-                    format!("{what} after {}", faults_of(fault)[0])
-                }
-                _ => return Err((number, words.join(" "))),
-            };
-            all.entry(name).or_insert(is_precise);
-        }
-        Ok(Self(all))
-    }
-
-    /// Those that are the name of none of these violations.
-    pub(super) fn unmatched(&self, all: &[ViolatingRun]) -> Vec<&str> {
-        let is_found = |name: &&str| all.iter().any(|run| run.is_named(name, self.0[*name]));
-        self.0.keys().map(String::as_str).filter(|name| !is_found(name)).collect()
-    }
-
-    /// Whether a violation is among them.
-    pub(super) fn has(&self, found: &ViolatingRun) -> bool {
-        self.0.iter().any(|(line, is_precise)| found.is_named(line, *is_precise))
-    }
 }
 
 #[cfg(test)]

@@ -5,12 +5,13 @@
 //!
 //! ```text
 //! campaign.rs         makes one run after the other, and keeps the violations
-//! campaign/           confirms and retests them
+//! campaign/           confirms, reduces and retests them
 //! program_files.rs    whether the program has changed
 //! state.rs            what it has done and learnt;  page.rs  the same as a page
 //! symptom.rs          what a run has violated;  doubts.rs  what it may have
 //! blame.rs            which fault has led to that
 //! finds.rs            which violations are one bug, and which are known
+//! find_story.rs       what a user reads about one;  fault_words.rs  its faults in plain words
 //! jobs.rs             how many runs fit on the host
 //! attempts.rs         gives more time to moves that miss their situation
 //! survey.rs           finds the protocol of an adapter that has none
@@ -26,7 +27,7 @@
 //! target_messages.rs  how a move provokes the message that it aims at
 //! script.rs           writes their steps;  step.rs  one of them;  fault.rs  the kinds of faults
 //! situations.rs       what a run has shown
-//! shrink.rs           tries smaller scenarios (reductions.rs, episodes.rs: which ones)
+//! shrink/             tries smaller scenarios (reductions.rs, episodes.rs: which ones)
 //! editable_scenario.rs  a scenario that is being changed;  candidates.rs  runs several of them
 //! trigger.rs          what has happened in the rounds that failed
 //! retest/             whether a find is fixed;  find_file.rs  reads one
@@ -51,7 +52,9 @@ mod doubts;
 mod editable_scenario;
 mod episodes;
 mod fault;
+mod fault_words;
 mod find_file;
+mod find_story;
 pub mod finds;
 #[cfg(test)]
 mod generated_evidence;

@@ -34,9 +34,9 @@ impl ProgramFiles {
         self.0.extend(path.canonicalize().map(|it| (it, stamp(path))));
     }
 
-    /// A file that has changed since it was added.
-    pub(super) fn changed(&self) -> Option<&Path> {
-        self.0.iter().find(|(path, was)| stamp(path) != **was).map(|it| it.0.as_path())
+    /// The files that have changed since they were added.
+    pub(super) fn changed(&self) -> Vec<PathBuf> {
+        self.0.iter().filter(|(path, was)| stamp(path) != **was).map(|it| it.0.clone()).collect()
     }
 
     /// Takes all files as they are now.
@@ -82,8 +82,8 @@ mod tests {
         let mut sources = ProgramFiles::default();
         sources.accept(&directory.path().join("server.py"));
         write("hunt.log", "1");
-        assert_eq!(sources.changed(), None);
+        assert_eq!(sources.changed().len(), 0);
         write("raft/log.py", "12");
-        assert!(sources.changed().is_some());
+        assert_eq!(sources.changed().len(), 1);
     }
 }

@@ -13,6 +13,7 @@ pub(super) fn all(scenario: &EditableScenario, check: &str) -> Vec<(String, Edit
     let Some(table) = table_of(scenario) else { return Vec::new() };
     let mut all = Reductions { scenario, table, check, found: Vec::new() };
     all.fewer_episodes();
+    all.milder_faults();
     all.default_settings();
     all.without(&scenario.rules, |it| it.name.as_ref(), |it, rest| it.rules = rest);
     all.fewer_steps();
@@ -120,6 +121,22 @@ impl Reductions<'_> {
         }
     }
 
+    /// A power failure is only to blame if a kill does not do, and so is the first start.
+    fn milder_faults(&mut self) {
+        if !self.scenario.actions().any(is_power_failure) {
+            return;
+        }
+        self.add("with kills in place of power failures".into(), |scenario| {
+            let of_rules = scenario.rules.iter_mut().filter_map(|rule| rule.action.as_mut());
+            let all = of_rules.chain(scenario.steps.iter_mut().filter_map(Written::action_mut));
+            all.filter(|action| is_power_failure(action))
+                .for_each(|action| *action = "kill".into());
+        });
+        self.add("with the files of the first start synced".into(), |scenario| {
+            scenario.cluster.sync_after_start.get_or_insert(true);
+        });
+    }
+
     fn default_settings(&mut self) {
         let all = Vec::from_iter(self.scenario.cluster.settings.clone().unwrap_or_default());
         self.without(
@@ -223,6 +240,10 @@ impl Reductions<'_> {
     }
 }
 
+fn is_power_failure(action: &Value) -> bool {
+    action == "power_failure" || !action["power_failure"].is_null()
+}
+
 fn label(name: Option<&String>, one: &impl Serialize) -> String {
     format!("`{}`", name.cloned().unwrap_or_else(|| yaml::flow(&json!(one))))
 }
@@ -290,6 +311,18 @@ rules:
 settle: 500ms
 ";
         assert_eq!(scenario.file(None), expected);
+    }
+
+    #[test]
+    fn a_power_failure_and_the_first_start_are_only_kept_if_they_are_needed() {
+        let steps = json!([{ "node": "any", "do": "power_failure", "for": "25ms" }, "heal"]);
+        let load = json!([{ "workload": "set" }]);
+        let tree = json!({ "cluster": { "adapter": "embedded" }, "load": load, "steps": steps });
+        let scenario = EditableScenario::read(&tree).expect("a scenario");
+        let families = all(&scenario, "durable")
+            .into_iter()
+            .map(|(_, smaller)| crate::blame::family(&crate::blame::of_scenario(&smaller)));
+        assert_eq!(Vec::from_iter(families.take(2)), ["kill", "power_failure"]);
     }
 
     #[test]

@@ -411,10 +411,7 @@ impl Ended {
         if self.result.is_err() {
             return self.keep(to);
         }
-        let mut summary = StoredRun::at(&self.run()).summary().map_err(Error::new)?;
-        summary.notes.insert(0, format!("this run shows the find: {name}"));
-        summary.find = Some(name.into());
-        write(&self.run().join(SUMMARY), &summary.json())?;
+        name_find(&self.run(), name)?;
         self.keep(to)
     }
 
@@ -434,6 +431,21 @@ impl Ended {
         }
         write_report(to)
     }
+}
+
+/// Writes the name of its find into the summary of a run.
+fn name_find(run: &Path, name: &str) -> Result<(), Error> {
+    let note = |name: &str| format!("this run shows the find: {name}");
+    let mut summary = StoredRun::at(run).summary().map_err(Error::new)?;
+    let earlier = summary.find.replace(name.into()).map(|earlier| note(&earlier));
+    summary.notes.retain(|own| Some(own) != earlier.as_ref());
+    summary.notes.insert(0, note(name));
+    write(&run.join(SUMMARY), &summary.json())
+}
+
+/// Gives another name to the find of a run that was kept.
+pub(super) fn rename_find(run: &Path, name: &str) -> Result<(), Error> {
+    name_find(run, name).and_then(|()| write_report(run))
 }
 
 /// Writes the report of a run, with the paths of where it is now, and the cause of its violation.

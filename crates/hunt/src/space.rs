@@ -12,7 +12,7 @@ use raftq_common::Error;
 use raftq_common::host_fault::FileSystem;
 use raftq_core::wire::Protocol;
 use raftq_experiment::running::{Running, Wanted};
-use raftq_harness::adapter::{Adapter, SMALL_LOG, in_full, shipped};
+use raftq_harness::adapter::{Adapter, SMALL_LOG, in_full, shipped, variants_of};
 use raftq_harness::cluster::MemberState;
 use raftq_scenario::Scenario;
 use serde_json::{Value, json};
@@ -52,7 +52,7 @@ pub(super) struct Space {
     /// Where the nodes run.
     pub(super) place: Place,
     /// The protocol of the adapter.
-    protocol: Option<Protocol>,
+    pub(super) protocol: Option<Protocol>,
     /// Invariants that would end most runs with a known bug.
     unchecked: BTreeSet<String>,
     /// The sizes of the clusters that have started.
@@ -113,8 +113,9 @@ impl Space {
         let space = Self::new(&adapter, clusters().map(setup).collect(), false);
         let has_quick = adapter.variants().any(|variant| variant == QUICK);
         let is_shipped = shipped().any(|own| name.split(':').next() == Some(own));
+        // Any other variant may set timeouts of its own.
+        let is_quick = has_quick && variants_of(name).iter().all(|it| adapter.chooses_binary(it));
         let unread = (adapter.protocol().is_none() && !is_shipped).then_some(adapter);
-        let is_quick = has_quick && !name.rsplit('/').next().is_some_and(|it| it.contains(':'));
         let settings = Some(SettingValues::default());
         Ok(Self { loads: Some(loads), unread, is_quick, settings, ..space })
     }
@@ -241,7 +242,10 @@ impl Space {
     pub(super) fn remarks(&self) -> impl Iterator<Item = &'static str> {
         let all = [
             (self.spares_majority, "without --disposable, only a minority is ended at a time"),
-            (self.is_quick, "the runs use the variant `quick`; --default-timeouts does without"),
+            (
+                self.is_quick,
+                "the nodes get short timeouts (the variant `quick`), unless --default-timeouts",
+            ),
             (
                 drop_checks_of_calm(&mut self.setups[0].clone()),
                 "only the first run checks `available` and `elections`: the hunt's own faults \
@@ -395,4 +399,16 @@ fn adapter_of(scenario: &Value) -> &str {
 
 fn load(adapter: &str) -> Result<Adapter, Error> {
     Adapter::load(adapter).map_err(|e| Error::input(e.to_string()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_named_release_keeps_the_short_timeouts() {
+        let names = ["etcd", "etcd:v3.5.16", "etcd:3.6.15", "etcd:tls", "etcd:quick", "nats"];
+        let is_quick = |name| Space::of_adapter(name, &[]).expect(name).is_quick;
+        assert_eq!(names.map(is_quick), [true, true, true, false, false, false]);
+    }
 }

@@ -1,6 +1,6 @@
 //! What a hunt has done and learnt, as it is kept in `hunt.json`.
 
-mod result;
+pub(crate) mod result;
 
 use super::attempts::Reachability;
 use super::coverage::Coverage;
@@ -17,6 +17,7 @@ use super::situations::{GOALS, Observations};
 use super::time_use::TimeUse;
 use raftq_common::Error;
 use raftq_common::ledger::{Ledger, Outcome};
+use raftq_common::text::counted;
 use raftq_control::status::Status;
 use raftq_core::wire::Kind;
 use raftq_experiment::notes::IN_MEMORY;
@@ -66,7 +67,7 @@ const RUN_MAX: Duration = Duration::from_secs(60);
 
 /// The steps of a run last at least so many times as long as its start and its end. Still longer
 /// runs lose more to a violation, and keep a host overloaded until they end.
-const RUN_STARTS: f64 = 6.0;
+const RUN_STARTS: u32 = 6;
 
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -130,7 +131,7 @@ pub(super) struct State {
     invariants: BTreeMap<String, bool>,
     /// The number of runs before this hunt went on.
     #[serde(skip)]
-    earlier: u64,
+    pub(super) earlier: u64,
     /// What version 1 had learnt about its plans, which no longer exist.
     #[serde(skip_serializing_if = "Value::is_null")]
     corpus: Value,
@@ -230,12 +231,17 @@ impl State {
         all.get(all.len() / 2).map(|ms| (*ms).clamp(50, 60_000))
     }
 
+    /// How long a run usually takes outside its steps.
+    pub(super) fn start_time(&self) -> Duration {
+        let seconds = self.time_use.around_steps() / self.count().max(1) as f64;
+        Duration::try_from_secs_f64(seconds.min(1e6)).unwrap_or_default()
+    }
+
     /// What the next run is planned with, if the hunt has this much time left.
     pub(super) fn measured(&mut self, left: Duration) -> (Measured, History<'_>) {
         let election_ms = self.election_ms();
         let lasts = election_ms.filter(|_| self.episodes > 0).map(|ms| {
-            let start = self.time_use.around_steps() / self.count().max(1) as f64;
-            let least = Duration::try_from_secs_f64(start * RUN_STARTS).unwrap_or_default();
+            let least = self.start_time().saturating_mul(RUN_STARTS);
             Duration::from_millis(ms * RUN_ELECTIONS).max(least).min(RUN_MAX).min(left)
         });
         let episodes = lasts.map_or(FIRST_EPISODES, |lasts| {
@@ -331,7 +337,7 @@ impl State {
     /// Says once what is changed for later runs.
     pub(super) fn adjust(&mut self, note: String, status: &mut Status) {
         if !self.adjustments.contains(&note) {
-            status.say(&note);
+            status.step(&note);
             self.adjustments.insert(note);
         }
     }
@@ -406,13 +412,8 @@ impl State {
 
     /// What was tried, in a line.
     pub(super) fn effort(&self) -> String {
-        self.effort_with(0)
-    }
-
-    /// The same with so many episodes of runs that are under way.
-    pub(super) fn effort_with(&self, more: u64) -> String {
-        let Self { leaders, situations, .. } = self;
-        let episodes = self.episodes + more;
-        format!("{episodes} episodes, {leaders} changes of leader, {} situations", situations.len())
+        let (episodes, leaders) =
+            (counted(self.episodes, "episode"), counted(self.leaders, "change"));
+        format!("{episodes}, {leaders} of leader, {}", counted(self.situations.len(), "situation"))
     }
 }

@@ -24,6 +24,9 @@ use std::path::Path;
 pub(super) const FILE: &str = "protocol.yaml";
 pub(super) const RUN: &str = "survey";
 
+/// The file with a proposal that has not proved itself. No run uses it.
+const DRAFT: &str = "protocol-draft.yaml";
+
 /// Kills or else pauses each node in turn, since nothing may show which of them leads.
 pub(super) fn scenario(adapter: &Adapter, cluster: &Value, kills: bool) -> Value {
     let workload = workloads::ALL.iter().find(|it| missing(adapter, **it, &[]).is_empty());
@@ -79,8 +82,11 @@ pub(super) fn keep_capture(run: &Path, to: &Path) -> Result<(), Error> {
 /// Writes the protocol of the capture in a hunt's directory into its file.
 pub(super) fn describe(adapter: &Adapter, out: &Path) -> Result<Proposal, Error> {
     let proposal = propose(&recording(&out.join(RUN))?, adapter.protos())?;
-    let (file, pcap) = (out.join(FILE), out.join(RUN).join(PCAP));
-    write(&file, &proposal.file(&pcap, &file)).map(|()| proposal)
+    let file = out.join(if proposal.flaw.is_some() { DRAFT } else { FILE });
+    write(&file, &proposal.file(&out.join(RUN).join(PCAP), &file))?;
+    let Some(flaw) = proposal.flaw else { return Ok(proposal) };
+    let hint = format!("correct {}, and rename it to {FILE}", file.display());
+    Err(Error { hint, ..flaw })
 }
 
 /// Adds the snapshots of a run to the proposal in that file. Returns their names, and the protocol.

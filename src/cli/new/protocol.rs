@@ -33,8 +33,8 @@ pub(super) struct ProtocolArgs {
     reading: ReadingArgs,
 }
 
-/// Prints what was found. Returns the text of the file.
-pub(super) fn text(args: &ProtocolArgs) -> Result<String, Error> {
+/// Prints what was found. Returns the text of the file, and the flaw of one that is only a draft.
+pub(super) fn text(args: &ProtocolArgs) -> Result<(String, Option<Error>), Error> {
     let given = (!args.proto.is_empty()).then(|| Protos::compile(&args.proto));
     let mut protos = given.transpose().map_err(Error::input)?;
     let (pcap, recording) = if let Some(pcap) = &args.capture {
@@ -47,8 +47,9 @@ pub(super) fn text(args: &ProtocolArgs) -> Result<String, Error> {
         (run.join(PCAP), survey::recording(&run)?)
     };
     let proposal = propose(&recording, protos.as_ref())?;
-    status::print_result(false, &format!("{}\n{}\n", proposal.seen, proposal.choice));
-    Ok(proposal.file(&pcap, &args.file))
+    let choice = if proposal.flaw.is_none() { proposal.choice.as_str() } else { "" };
+    status::print_result(false, &format!("{}\n{choice}\n", proposal.seen));
+    Ok((proposal.file(&pcap, &args.file), proposal.flaw))
 }
 
 /// Runs an experiment that captures all packets between the nodes, and returns its directory.

@@ -128,7 +128,10 @@ impl Hunt {
         status: &mut Status,
     ) -> Result<Option<String>, Error> {
         let (name, mut key) = (key.as_ref().unwrap_or(symptom), key.clone());
-        status.say(&format!("repeating `{name}` alone, after a control without faults"));
+        let late =
+            if now() < ends_at { "" } else { "; the verdict needs that, although --for is over" };
+        status
+            .say(&format!("a busy host may have violated `{name}`, so it is repeated alone{late}"));
         let control = repeats[0].control(Time::of(CONTROL_MS));
         let (mut doubt, mut end) = (Some(NOT_REPEATED), None);
         for (turn, scenario) in [&control].into_iter().chain(repeats).enumerate() {
@@ -146,7 +149,7 @@ impl Hunt {
                 ended.result.iter().flat_map(Symptom::all).any(|it| !it.is_about_time())
                     || ended.result.iter().any(|summary| !summary.suspects().is_empty());
             if is_unsafe || (doubt.is_none() && key.is_none()) {
-                status.say(&self.record(state, &plan, &ended)?);
+                self.record(state, &plan, &ended, status)?;
                 let own = state.suspicions.last().filter(|it| it.run() == state.count());
                 key = key.or(own.filter(|own| !own.is_unproven).map(ViolatingRun::key));
             }
@@ -160,7 +163,10 @@ impl Hunt {
         }));
         let Some(key) = &key else { return Ok(end) };
         match doubt {
-            None => state.confirm(key),
+            None => {
+                state.confirm(key);
+                self.announce(state, status);
+            }
             Some(why) => {
                 let own = state.suspicions.iter_mut().filter(|it| it.key() == *key);
                 own.for_each(|it| it.doubt = why.into());

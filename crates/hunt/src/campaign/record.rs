@@ -4,14 +4,16 @@ use super::Hunt;
 use super::confirm::NOT_REPEATED;
 use crate::coverage::Reached;
 use crate::editable_scenario::EditableScenario;
-use crate::finds::{DIRECTORIES_MAX, ViolatingRun, restarts};
+use crate::find_story::FindStory;
+use crate::finds::{self, DIRECTORIES_MAX, ViolatingRun, restarts};
 use crate::plan::Plan;
-use crate::runs::{Ended, write};
+use crate::runs::{Ended, first_line, write};
 use crate::situations::{self, Observations};
 use crate::state::{HELD, SUSPECTED, State, TRACED, whole_line};
 use crate::symptom::{is_about_time, violated};
 use crate::{doubts, required_disk, survey, yaml};
 use raftq_common::Error;
+use raftq_common::text::counted;
 use raftq_control::status::Status;
 use raftq_results::facts::Fact;
 use raftq_results::gap::Missing;
@@ -60,19 +62,25 @@ impl Hunt {
             state.coverage.has_not_started(plan);
         }
         if ended.result.as_ref().is_err_and(|it| doubts::exit_with_settings(plan, it).is_some()) {
-            status.say(&self.record(state, plan, ended)?);
+            self.record(state, plan, ended, status)?;
         }
         Ok(())
     }
 
-    /// Takes in the result of a run, and describes it in a line.
+    /// Takes in the result of a run, and shows its find at once if that is new.
     pub(super) fn record(
         &self,
         state: &mut State,
         plan: &Plan,
         ended: &Ended,
-    ) -> Result<String, Error> {
+        status: &mut Status,
+    ) -> Result<(), Error> {
+        let before = finds::by_bug(&state.found).len();
+        let had_program = state.program.is_some();
         let Counted { word, why, effort, violation } = count(state, plan, ended);
+        if let Some(program) = state.program.as_ref().filter(|_| !had_program) {
+            status.say(&format!("the nodes run {}", program.text()));
+        }
         let (number, seconds) = (state.count(), state.seconds);
         if let Some(Kept { name, evidence_for }) = violation {
             let mut scenario = EditableScenario::read(&plan.scenario)?;
@@ -92,7 +100,20 @@ impl Hunt {
         }
         let host = ended.host.as_ref().map_or(String::new(), |host| format!(" on {host}"));
         let why = why.map_or_default(|why| format!(": {}", whole_line(&why)));
-        Ok(format!("{seconds:5.0} s  run {number}{host}{effort}, {word}{why}"))
+        status.step(&format!("{seconds:5.0} s  run {number}{host}{effort}, {word}{why}"));
+        if finds::by_bug(&state.found).len() > before {
+            self.announce(state, status);
+        }
+        Ok(())
+    }
+
+    /// Shows the find that was added last, unless it is known.
+    pub(super) fn announce(&self, state: &State, status: &mut Status) {
+        let Some(last) = state.found.last().filter(|last| !state.known.has(last)) else { return };
+        let all = FindStory::all(state, &self.out, &[]);
+        if let Some(story) = all.iter().find(|story| story.name == first_line(&last.key())) {
+            status.notice(&story.notice(&self.out));
+        }
     }
 }
 
@@ -101,7 +122,7 @@ pub(crate) fn count(state: &mut State, plan: &Plan, ended: &Ended) -> Counted {
     if let Some(at) = state.planned.iter().position(|planned| planned == plan) {
         state.planned.remove(at);
     }
-    let counted = match &ended.result {
+    let result = match &ended.result {
         Err(error) => {
             let facts: Vec<_> = StoredRun::at(&ended.run()).facts().collect();
             let doubt = doubts::without_result(&facts, ended.lasted.into());
@@ -128,13 +149,14 @@ pub(crate) fn count(state: &mut State, plan: &Plan, ended: &Ended) -> Counted {
             }
             state.is_in_memory |= summary.is_in_memory;
             state.notes.extend(summary.notes.iter().take(4).cloned());
-            let (nodes, episodes) = (summary.nodes, shown.episodes.len());
-            let effort = format!(", {nodes} nodes, {episodes} episodes, {new} new situations");
+            let nodes = counted(summary.nodes, "node");
+            let episodes = counted(shown.episodes.len(), "episode");
+            let effort = format!(", {nodes}, {episodes}, {}", counted(new, "new situation"));
             Counted { effort, ..judge(state, plan, &ended.run(), summary, &shown) }
         }
     };
-    *state.runs.entry(counted.word.into()).or_default() += 1;
-    counted
+    *state.runs.entry(result.word.into()).or_default() += 1;
+    result
 }
 
 fn judge(

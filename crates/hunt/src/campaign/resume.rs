@@ -1,13 +1,17 @@
 //! What a hunt that goes on does with its earlier finds.
 
 use super::Hunt;
+use super::time_spent::TimeSpent;
 use crate::find_file::FindFile;
-use crate::finds::{self, ViolatingRun};
+use crate::find_story::SHRUNK;
+use crate::finds::{self, Reduced, ViolatingRun};
 use crate::plan::Plan;
 use crate::retest::tally::Verdict;
 use crate::retest::{Effort, Other};
 use crate::runs::{Ended, Runs, first_line};
+use crate::space::Space;
 use crate::state::State;
+use crate::{fault_words, survey};
 use raftq_common::Error;
 use raftq_common::clock::interrupted;
 use raftq_common::text::shown;
@@ -29,27 +33,45 @@ impl Hunt {
     /// Returns the runs that have shown other violations.
     pub(super) fn resume(
         &self,
-        state: &mut State,
+        (space, state): (&Space, &mut State),
         runs: &mut Runs<Plan>,
-        status: &mut Status,
+        (status, time): (&mut Status, &mut TimeSpent),
     ) -> Result<Vec<(Plan, Ended)>, Error> {
         let mut others = Vec::new();
         for found in &mut state.found {
-            if let Some(name) = self.shrunk(found).and_then(|it| it.find.name) {
-                found.after = name.split_once(" after ").unwrap_or_default().1.into();
-            }
+            let Some(FindFile { find, scenario, .. }) = self.shrunk(found) else { continue };
+            find.name.inspect(|name| found.rename(name));
+            let faults = Some(fault_words::of_scenario(&scenario));
+            let reduced = found.reduced.get_or_insert(Reduced { faults, ..Reduced::default() });
+            reduced.is_measured = find.failed.is_some();
         }
         let is_local = self.running.is_none() && self.fleet.is_none();
-        let Some(file) = state.sources.changed().filter(|_| is_local) else { return Ok(others) };
+        let mut changed = state.sources.changed();
+        if changed.is_empty() || !is_local {
+            return Ok(others);
+        }
+        let proposed = || survey::known(&self.out);
+        if let Some(protocol) = space.protocol.map_or_else(proposed, |own| Ok(Some(own)))? {
+            self.withdraw_misread(state, protocol, status);
+        }
+        let description = self.out.join(survey::FILE).canonicalize().ok();
+        changed.retain(|file| Some(file) != description.as_ref());
+        let Some(file) = changed.first() else {
+            status.say("the description has changed, so the runs that held no longer count");
+            state.outdate();
+            state.sources.accept_all();
+            return Ok(others);
+        };
         let file = shown(&file.to_string_lossy()).into_owned();
         status.say(&format!("the program has changed ({file}), so earlier runs no longer count"));
+        time.add_extra("retested its earlier finds");
         let mut results = BTreeMap::new();
         // A bug that was fixed may have come back.
         let lists = [&mut state.found, &mut state.suspicions, &mut state.fixed];
         let earlier: Vec<ViolatingRun> = lists.into_iter().flat_map(std::mem::take).collect();
         for (name, all) in finds::by_bug(&earlier) {
             let (verdict, why) = self.retest(&all, runs, &mut others, status)?;
-            status.say(&format!("{}: {}; {why}", verdict.word(), shown(&name)));
+            status.say(&format!("{}: {}; {why}", verdict.heading(), shown(&name)));
             results.extend(all.iter().map(|it| (it.run(), (verdict, why.clone()))));
         }
         if interrupted() {
@@ -99,9 +121,9 @@ impl Hunt {
             }
             let (name, lasts) =
                 (shown(&file.path.to_string_lossy()).into_owned(), self.retest_time(file));
-            status.say(&format!("retesting {name} for up to {lasts:.0?}"));
+            status.say(&format!("retesting {name} for up to {lasts:.0?}, on top of --for"));
             let effort = Effort { runs: None, jobs: self.jobs, lasts };
-            let (tally, kept) = effort.test(file, runs, &evidence)?;
+            let (tally, kept) = effort.test(file, runs, &evidence, status)?;
             for Other { scenario, ended, .. } in kept {
                 others.push((Plan { scenario, ..Plan::default() }, ended));
             }
@@ -116,7 +138,7 @@ impl Hunt {
 
     /// What `raftq shrink` has made of a run.
     fn shrunk(&self, found: &ViolatingRun) -> Option<FindFile> {
-        let path = self.out.join(&found.name).join("shrunk").join(SCENARIO);
+        let path = self.out.join(&found.name).join(SHRUNK).join(SCENARIO);
         let file = FindFile::read(&path, &Replacements::default()).ok()??;
         (file.find.violates == [found.symptom()]).then_some(file)
     }

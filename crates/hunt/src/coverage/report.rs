@@ -58,7 +58,7 @@ impl Coverage {
         let (tried, open): (Vec<_>, Vec<_>) =
             self.possible().partition(|(_, cell)| cell.is_tried());
         if self.runs == 0 {
-            return Some("Progress: no pair of a situation and a fault was tried".into());
+            return Some("the combinations of a situation and a fault come later in a hunt".into());
         }
         let share = (100 * tried.len()).checked_div(tried.len() + open.len())?;
         let effort = |at: Situation| efforts.of(&at.goal());
@@ -69,9 +69,9 @@ impl Coverage {
             String::new()
         } else {
             let minutes = (left / spent * seconds / 60.0).ceil();
-            format!("; at the pace so far, the other {} take about {minutes} min", open.len())
+            format!("; at this pace, the others take about {minutes} min")
         };
-        Some(format!("Progress: {share} % of the pairs were tried{rest}"))
+        Some(format!("{share} % of the combinations of a situation and a fault{rest}"))
     }
 
     /// Which values of settings were in a run with a result.

@@ -13,10 +13,13 @@ use raftq_common::Error;
 use raftq_common::clock::{Deadline, interrupted, now, since};
 use raftq_common::error::Context as _;
 use raftq_common::ledger::Ledger;
-use raftq_common::text::shown;
+use raftq_common::text::{counted, shown};
 use raftq_control::status::{self, Status};
+use raftq_kernel::terminal::output::Output;
+use raftq_report::gist;
 use raftq_results::commands::privileged;
 use raftq_results::directory::{Reserved, is_free};
+use raftq_results::harm::Harm;
 use raftq_results::junit;
 use raftq_results::verdict_stored::Finding;
 use raftq_scenario::Replacements;
@@ -25,7 +28,7 @@ use series::{Keep, Series, excerpt};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use tally::Tally;
+use tally::{Tally, Verdict};
 
 /// The file with the results, and its version.
 const RESULTS: &str = "retest.json";
@@ -69,19 +72,20 @@ impl Retest {
         let (mut cases, mut results, mut ledger) = (Vec::new(), Vec::new(), Ledger::default());
         for (number, file) in (1..).zip(&finds) {
             let (path, began) = (shown(&file.path.to_string_lossy()).into_owned(), now());
-            status.say(&format!("running {path} ({number} of {})", finds.len()));
+            let of = (finds.len() > 1).then(|| format!(" ({number} of {})", finds.len()));
+            status.say(&format!("retesting {path}{}", of.unwrap_or_default()));
             if let Some(why) = &file.unprovable {
                 status.warn(&format!("these runs cannot show a fix: {why}"));
             }
             let evidence = out.join(format!("{number}"));
-            let (tally, others) = self.effort.test(file, &mut runs, &evidence)?;
+            let (tally, others) = self.effort.test(file, &mut runs, &evidence, status)?;
             ledger += tally.result();
             let case = finding(path, &tally, &evidence, &others)?;
-            let (word, detail) = (tally.verdict().word(), case.detail.replace('\n', "\n  "));
-            status::print(&format!("{word}: {} in {}\n  {detail}\n", file.name(), case.check));
-            if let Some(program) = &tally.program {
-                status::print(&format!("  program   {program}\n"));
-            }
+            let mut output = Output::for_stdout();
+            write_result(&mut output, (file, &tally), (&evidence, &others), since(began));
+            status.clear();
+            status::print_result(false, &(output.finish() + "\n"));
+            let word = tally.verdict().word();
             let mut result = json!(tally);
             (result["file"], result["name"]) = (json!(case.check), file.name().into());
             (result["verdict"], result["reason"]) = (word.into(), tally.reason().into());
@@ -97,7 +101,7 @@ impl Retest {
         let all = json!({ "raftq_retest": VERSION, "finds": results });
         write(&out.join(RESULTS), &format!("{all:#}\n"))?;
         junit::write(out, junit::of_findings("retest", &cases)).map_err(Error::new)?;
-        status::print(&format!("\n  JUnit     {}\n", out.join(junit::JUNIT).display()));
+        status::print(&format!("  JUnit     {}\n", out.join(junit::JUNIT).display()));
         Ok(ledger.verdict().exit_code())
     }
 
@@ -136,7 +140,7 @@ fn finding(
     lines
         .extend(evidence.exists().then(|| format!("report    {}/report.html", evidence.display())));
     for (number, Other { symptom, is_proven, ended, .. }) in (1..).zip(others) {
-        let (run, name) = (evidence.with_extension(format!("also-{number}")), shown(&symptom.name));
+        let (run, name) = (other_run(evidence, number), shown(&symptom.name));
         ended.keep(&run)?;
         if *is_proven {
             lines.push(format!("also violated: {name}: {}", first_line(&symptom.detail)));
@@ -147,6 +151,51 @@ fn finding(
         }
     }
     Ok(Finding::new(path, tally.result(), lines.join("\n")))
+}
+
+/// The directory of the run with another violation.
+fn other_run(evidence: &Path, number: usize) -> PathBuf {
+    evidence.with_extension(format!("also-{number}"))
+}
+
+/// Writes the result of a find for people.
+fn write_result(
+    output: &mut Output,
+    (file, tally): (&FindFile, &Tally),
+    (evidence, others): (&Path, &[Other]),
+    took: Duration,
+) {
+    let harm = Harm::worst(file.find.violates.iter().map(String::as_str));
+    output.verdict(tally.verdict().heading(), &file.name());
+    output.row("bug", harm.map_or("", |harm| harm.text));
+    output.row("result", &tally.reason());
+    let said = if status::is_verbose() { excerpt(&tally.evidence) } else { gist(&tally.evidence) };
+    output.row("evidence", &said);
+    output.whole_row("find", &file.path.to_string_lossy());
+    if let Some(program) = &tally.program {
+        output.whole_row("program", program);
+    }
+    output.row("time", &format!("{:.0} s", took.as_secs_f64()));
+    if evidence.exists() {
+        output.whole_row("report", &evidence.join("report.html").to_string_lossy());
+    }
+    for (number, Other { symptom, is_proven, .. }) in (1..).zip(others) {
+        let (run, harm) = (other_run(evidence, number), Harm::of(&symptom.name).text);
+        let text = format!("{harm} ({}): {}", symptom.name, gist(&symptom.detail));
+        output.row(if *is_proven { "new bug" } else { "suspicion" }, &text);
+        if *is_proven {
+            output.whole_row("next", &privileged(&["shrink", &run.to_string_lossy()]));
+        } else {
+            output.whole_row("report", &run.join("report.html").to_string_lossy());
+        }
+    }
+    match tally.verdict() {
+        Verdict::Fixed => {
+            output.row("next", "hunt again: a change may only hide a bug from these steps");
+        }
+        Verdict::StillThere => output.row("next", "fix the bug, and repeat this command"),
+        Verdict::NotReached => {}
+    }
 }
 
 /// The first run with a doubt, or with a violation that is not that of the find.
@@ -164,12 +213,13 @@ impl Effort {
         file: &FindFile,
         runs: &mut Runs<T>,
         evidence: &Path,
+        status: &mut Status,
     ) -> Result<(Tally, Vec<Other>), Error> {
         let mut series = Series::new(file, jobs::for_repeats(self.jobs) as u64, self.runs);
         let (mut running, mut others, mut seeds) = (BTreeMap::new(), Vec::new(), 1..);
         // Rules were reduced with the nodes that their own seed draws.
         let keeps_seed = file.scenario.steps.is_empty() && file.find.name.is_some();
-        let deadline = Deadline::after(self.lasts);
+        let (deadline, mut is_late) = (Deadline::after(self.lasts), false);
         while !interrupted() && !series.is_decided() {
             while !deadline.passed()
                 && let Some(planned) = series.start()
@@ -178,6 +228,12 @@ impl Effort {
                 let scenario = if keeps_seed { planned.scenario } else { &seeded }.json();
                 runs.start(T::default(), &scenario)?;
                 running.insert(runs.last_number(), (planned, scenario));
+            }
+            if deadline.passed() && runs.count() > 0 && !std::mem::replace(&mut is_late, true) {
+                status.say(&format!(
+                    "the time is over; waiting for {}",
+                    counted(runs.count(), "run")
+                ));
             }
             // Each run is awaited: one that hangs is the last to end.
             let Some((_, ended)) = runs.wait() else { break };
@@ -189,6 +245,7 @@ impl Effort {
                     others.push(Other { symptom, is_proven, scenario, ended });
                 }
             }
+            status.step(&series.tally.reason());
         }
         runs.cancel();
         Ok((series.tally, others))

@@ -4,6 +4,7 @@
 
 use crate::stretch;
 use raftq_common::ledger::{Ledger, Outcome};
+use raftq_common::text::counted;
 use serde::Serialize;
 
 /// A bug that shows in half of the trials passes so many in 1 of 256 cases.
@@ -102,10 +103,9 @@ impl Stretched {
 
     /// What has passed, for a fix.
     pub(super) fn evidence(&self) -> String {
-        let Self { trials, passed, .. } = self;
-        let runs = format!("so have {trials} trials in {passed} runs with longer faults");
+        let runs = format!("nor in {} with longer faults", counted(self.trials, "trial"));
         match self.stretches.len() {
-            0 => "its durations cannot be stretched".into(),
+            0 => "it has no fault that could last longer".into(),
             stretch::COUNT => runs,
             some => format!(
                 "{runs}, but only {some} of {} stretches fit the limits of a scenario",

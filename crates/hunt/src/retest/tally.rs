@@ -7,6 +7,7 @@ use crate::symptom::Symptom;
 use crate::trigger::{Round, absence_of};
 use crate::violation_rate::{elsewhere, trials_for_fix};
 use raftq_common::ledger::{CheckVerdict, Ledger, Outcome};
+use raftq_common::text::counted;
 use raftq_scenario::Find;
 use serde::Serialize;
 use std::collections::BTreeSet;
@@ -41,6 +42,11 @@ impl Verdict {
             Self::Fixed => "fixed",
             Self::NotReached => "trigger not reached",
         }
+    }
+
+    /// The word for people. Too few runs give the same verdict as a trigger that never came.
+    pub(crate) const fn heading(self) -> &'static str {
+        if matches!(self, Self::NotReached) { "not proved" } else { self.word() }
     }
 }
 
@@ -172,8 +178,8 @@ impl Tally {
 
     /// The evidence of the plain runs. Without a rate, no number of trials is enough.
     fn plain(&self) -> Ledger {
-        let mut ledger = counted(self.passed, self.failed).requiring(self.runs_needed());
-        ledger += counted(self.trials, 0).requiring(self.needed.unwrap_or(u64::MAX));
+        let mut ledger = ledger_of(self.passed, self.failed).requiring(self.runs_needed());
+        ledger += ledger_of(self.trials, 0).requiring(self.needed.unwrap_or(u64::MAX));
         ledger
     }
 
@@ -230,32 +236,38 @@ impl Tally {
     /// The reason for the verdict.
     pub(crate) fn reason(&self) -> String {
         let Self { runs, failed, passed, trials, obstacle, stretched, .. } = self;
-        let reached = format!("{trials} trials in {passed} runs have passed");
-        let next =
-            |goes_on| if goes_on { "it needs more runs, or a longer --for" } else { obstacle };
+        let reached = format!(
+            "it did not occur in {} of {}",
+            counted(trials, "trial"),
+            counted(passed, "run")
+        );
+        let next = |goes_on| if goes_on { "allow more with --for or --runs" } else { obstacle };
         let host = if self.is_from_elsewhere { OTHER_HOST } else { "" };
         match (self.verdict(), self.needed, &self.unprovable) {
             (Verdict::StillThere, ..) if *failed == 0 => {
-                format!("{reached}, but it failed with longer faults and waits")
+                format!("{reached}, but it did with longer faults and waits")
             }
             (Verdict::StillThere, ..) => {
-                format!("it failed in {failed} of {} runs with a trial", failed + passed)
+                format!("it occurred in {failed} of {}", counted(failed + passed, "run"))
             }
             (Verdict::Fixed, Some(needed), _) => {
                 let limit = if self.has_unknown_comparison { UNKNOWN_COMPARISON } else { "" };
                 format!(
-                    "{reached}, and {needed} were needed; {}{limit}{host}",
+                    "{reached}, where {needed} rule out luck; {}{limit}{host}",
                     stretched.evidence()
                 )
             }
             (.., Some(why)) => format!("{reached}, but {why}"),
-            _ if *passed == 0 && *runs > 0 => format!("no trial in {runs} runs: {obstacle}"),
+            _ if *passed == 0 && *runs > 0 => {
+                format!("the bug had no chance to show in {}: {obstacle}", counted(runs, "run"))
+            }
             _ if self.has_enough_trials() => {
                 let next = next(self.next_stretch(&[]).is_some());
                 format!("{reached}, but {}; {next}", stretched.shortfall())
             }
             (_, Some(needed), _) => format!(
-                "{reached}, but it takes {needed} in at least {} runs; {}{host}",
+                "{reached}, but ruling out luck takes {} in at least {} runs; {}{host}",
+                counted(needed, "trial"),
                 self.runs_needed(),
                 next(self.runs_left() > 0)
             ),
@@ -266,7 +278,7 @@ impl Tally {
     }
 }
 
-fn counted(passed: u64, violated: u64) -> Ledger {
+fn ledger_of(passed: u64, violated: u64) -> Ledger {
     Ledger { passed, violated, ..Ledger::default() }
 }
 

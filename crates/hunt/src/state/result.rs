@@ -1,69 +1,170 @@
-//! The result of a hunt, as it is printed.
+//! The result of a hunt, as it is printed: the verdict, the finds, what could not be judged, and
+//! the next command.
 
-use super::{State, TRACED, whole_line};
-use crate::finds::{self, ViolatingRun};
-use crate::required_disk;
+use super::{HELD, State, TRACED, whole_line};
+use crate::find_story::{FindStory, Row, Standing};
+use crate::finds;
 use crate::runs::first_line;
-use raftq_report::headline;
-use raftq_results::commands::privileged;
-use raftq_results::outcome::UNDECIDED;
-use std::collections::BTreeSet;
+use raftq_common::text::{abridged, counted, first_of};
+use raftq_harness::adapter::SMALL_LOG;
+use raftq_harness::history::shape::text;
+use raftq_harness::input;
+use raftq_kernel::terminal::output::Output;
+use raftq_results::outcome::{HOLDS, UNDECIDED, VIOLATED};
 use std::path::Path;
 
+/// Without `--verbose`: the characters of a row, the items of a list, and the number of notes.
+const ROW_MAX: usize = 125;
+const ITEMS_MAX: usize = 3;
+const NOTES_MAX: usize = 3;
+
+/// The largest file with the reason why a run has no verdict.
+const REASON_MAX: u64 = 4 << 20;
+
+/// What a result needs besides the state of its hunt.
+#[derive(Clone, Copy)]
+pub(crate) struct Ending<'h> {
+    pub(crate) out: &'h Path,
+    /// The options that name the cluster, if it ran already.
+    pub(crate) options: &'h [String],
+    /// Why the command has taken longer than `--for`, if it has.
+    pub(crate) overrun: &'h str,
+    pub(crate) is_verbose: bool,
+}
+
 impl State {
-    /// The result. `options` name the cluster, if it ran already.
-    pub(crate) fn text(&self, out: &Path, options: &[String]) -> String {
-        let mut lines = vec![format!(
-            "\nRuns: {} in {:.0} s, with {}",
-            self.count(),
-            self.seconds,
-            self.effort()
-        )];
-        lines.extend(self.program.iter().map(|it| format!("  program   {}", it.text())));
-        lines.extend(self.runs.iter().map(|(word, runs)| format!("  {word:9} {runs}")));
-        lines.extend(
-            self.notes
-                .iter()
-                .chain(&self.adjustments)
-                .map(|note| format!("  note      {}", whole_line(note))),
-        );
-        if self.new_finds() == 0 && self.episodes > 0 {
-            let made: Vec<_> = self
-                .coverage
-                .moves()
-                .iter()
-                .map(|(name, it)| format!("{name} ({} of {})", it.1, it.0))
-                .collect();
-            let line = format!("\nMoves that reached their situation: {}", made.join(", "));
-            lines.extend((!made.is_empty()).then_some(line));
-            let unreached = self.unreached().join("; ");
-            lines.extend((!unreached.is_empty()).then(|| format!("Never reached: {unreached}")));
-            let untested = self.invariants.iter().filter(|it| !it.1).map(|it| it.0.as_str());
-            let untested = whole_line(&untested.collect::<Vec<_>>().join(", "));
-            lines.extend((!untested.is_empty()).then(|| format!("Never tested: {untested}")));
-        }
-        lines.extend(self.coverage.lines());
-        lines.extend(self.progress_lines());
-        lines.extend(self.reach.unreachable().iter().map(|it| format!("Not reachable: {it}")));
-        let unmatched = whole_line(&self.known.unmatched(&self.found).join(", "));
-        if self.new_finds() > 0 && !unmatched.is_empty() {
-            lines.push(format!("\nIn --known, but the name of no find: {unmatched}"));
+    /// Writes the result.
+    pub(crate) fn write_result(&self, output: &mut Output, ending: Ending<'_>) {
+        let Ending { out, options, overrun, is_verbose } = ending;
+        let stories = FindStory::all(self, out, options);
+        let (word, why) = self.verdict(&stories);
+        output.verdict(word, &why);
+        if let Some(program) = &self.program {
+            output.whole_row("program", &program.text());
         }
         if self.exit_code() == UNDECIDED {
-            lines.push(format!("\nundecided: {}", self.why_undecided()));
+            output.row("tested", &self.tested());
+        }
+        output.row("time", overrun);
+        if is_verbose {
+            self.write_details(output);
+        } else if self.new_finds() == 0 {
+            self.write_effort(output, out);
         }
         for (name, all) in finds::by_bug(&self.fixed) {
-            lines.push(format!("\nfixed: {}\n  {}", first_line(&name), whole_line(&all[0].doubt)));
+            output.gap();
+            output.verdict("fixed", &first_line(&name));
+            output.sentence(&whole_line(&all[0].doubt));
         }
-        for (word, runs) in [("suspicion", &self.suspicions), ("violated", &self.found)] {
-            for (name, all) in finds::by_bug(runs) {
-                lines.extend(self.find_text((word, &name), &all, out, options));
-            }
+        for (number, story) in (1..).zip(&stories) {
+            story.write(output, number, out, is_verbose);
         }
-        let out = out.display();
-        lines.push(format!("\nThe same command goes on with this hunt, which is in {out}"));
-        lines.extend((self.count() > 0).then(|| format!("  page      {out}/hunt.html")));
-        lines.join("\n") + "\n"
+        output.gap();
+        let unmatched = whole_line(&self.known.unmatched(&self.found).join(", "));
+        if self.new_finds() > 0 && !unmatched.is_empty() {
+            output.row("warning", &format!("in --known, but the name of no find: {unmatched}"));
+        }
+        if self.count() > 0 {
+            output.whole_row("page", &out.join("hunt.html").to_string_lossy());
+        }
+        let label = if self.new_finds() > 0 { "more" } else { "next" };
+        output.row(label, "the same command goes on with this hunt; --verbose shows all");
+    }
+
+    /// The word of its verdict, and the rest of that sentence.
+    pub(crate) fn verdict(&self, stories: &[FindStory]) -> (&'static str, String) {
+        let effort = self.tested();
+        let new = stories.iter().filter(|story| story.standing == Standing::Violated).count();
+        match self.exit_code() {
+            VIOLATED if new == 1 => ("violated", format!("1 find in {effort}")),
+            VIOLATED => ("violated", format!("{new} finds in {effort}; the worst comes first")),
+            HOLDS if self.found.is_empty() => ("holds", format!("nothing found in {effort}")),
+            HOLDS => ("holds", format!("nothing new found in {effort}")),
+            _ => ("undecided", self.why_undecided()),
+        }
+    }
+
+    fn tested(&self) -> String {
+        let adapter = text(&self.cluster["adapter"]);
+        // Only some runs have that variant.
+        let adapter = adapter.trim_end_matches(&format!(":{SMALL_LOG}"));
+        let adapter = adapter.rsplit('/').next().unwrap_or_default();
+        format!("{} of {adapter} ({:.0} s)", counted(self.count(), "run"), self.seconds)
+    }
+
+    fn write_effort(&self, output: &mut Output, out: &Path) {
+        for (label, text) in self.effort_rows(out, ITEMS_MAX) {
+            output.row(
+                label,
+                &abridged(&text, if label == "reason" { 2 * ROW_MAX } else { ROW_MAX }),
+            );
+        }
+        for note in self.adjustments.iter().chain(&self.notes).take(NOTES_MAX) {
+            output.row("note", &abridged(&whole_line(note), ROW_MAX));
+        }
+    }
+
+    /// What was tried, and what was not. Lists have at most so many `items`.
+    pub(crate) fn effort_rows(&self, out: &Path, items: usize) -> Vec<Row> {
+        let mut rows = Vec::new();
+        if self.episodes > 0 {
+            let leaders = counted(self.leaders, "change") + " of the leader";
+            let leaders = (self.leaders > 0).then(|| format!(", with {leaders}"));
+            let faults = counted(self.episodes, "round") + " of faults";
+            rows.push(("tried", faults + &leaders.unwrap_or_default()));
+            rows.extend(
+                self.coverage.progress(&self.efforts, self.seconds).map(|it| ("progress", it)),
+            );
+        }
+        let untested = self.invariants.iter().filter(|(_, is_tested)| !**is_tested);
+        let untested = Vec::from_iter(untested.map(|(name, _)| name.as_str()));
+        let untested = [untested, self.untried_words()].concat();
+        rows.push(("untested", first_of(&untested, items, ", ")));
+        let open =
+            ["undecided", "failed"].map(|word| Some(format!("{} {word}", self.runs.get(word)?)));
+        let open = Vec::from_iter(open.into_iter().flatten()).join(", ");
+        if !open.is_empty() {
+            let held = self.runs.get(HELD).unwrap_or(&0);
+            rows.push(("runs", format!("{held} held, {open}")));
+            rows.extend(self.last_reason(out).map(|reason| ("reason", reason)));
+        }
+        rows.retain(|(_, text)| !text.is_empty());
+        rows.into_iter().map(|(label, text)| (label, whole_line(&text))).collect()
+    }
+
+    /// Why a run had no verdict, as the last file that was kept for such a run says.
+    fn last_reason(&self, out: &Path) -> Option<String> {
+        let names = (1..=self.count())
+            .rev()
+            .flat_map(|number| ["undecided", "failed"].map(|word| format!("{number}-{word}.txt")));
+        let name = names.into_iter().find(|name| out.join(name).is_file())?;
+        let text = input::read(&out.join(&name), REASON_MAX).ok()?;
+        Some(format!("{name}: {}", first_line(&String::from_utf8_lossy(&text))))
+    }
+
+    fn write_details(&self, output: &mut Output) {
+        let mut lines = vec![format!("\nRuns: {}, with {}", self.count(), self.effort())];
+        lines.extend(self.runs.iter().map(|(word, runs)| format!("  {word:9} {runs}")));
+        let notes = self.notes.iter().chain(&self.adjustments);
+        lines.extend(notes.map(|note| format!("  note      {}", whole_line(note))));
+        if self.episodes > 0 {
+            let made = self.coverage.moves().into_iter();
+            let made = made.map(|(name, (made, reached))| format!("{name} ({reached} of {made})"));
+            let untested = self.invariants.iter().filter(|it| !it.1).map(|it| it.0.as_str());
+            let lists = [
+                ("Moves that reached their situation", Vec::from_iter(made).join(", ")),
+                ("Never reached", self.unreached().join("; ")),
+                ("Never tested", Vec::from_iter(untested).join(", ")),
+            ];
+            let lists = lists.into_iter().filter(|(_, list)| !list.is_empty());
+            lines.extend(lists.map(|(head, list)| whole_line(&format!("{head}: {list}"))));
+            let progress = self.coverage.progress(&self.efforts, self.seconds);
+            lines.extend(progress.map(|progress| format!("Progress: {progress}")));
+        }
+        lines.extend(self.coverage.lines());
+        lines.extend(self.detail_lines());
+        lines.extend(self.reach.unreachable().iter().map(|it| format!("Not reachable: {it}")));
+        output.lines(&lines.join("\n"));
     }
 
     fn why_undecided(&self) -> String {
@@ -78,72 +179,99 @@ impl State {
             "the runs have only traced file operations; hunt for longer".into()
         } else if self.held() > 0 && self.has_missed_selection() {
             "nothing that --moves names was tried; hunt for longer".into()
+        } else if self.count() == 0 {
+            "no run has ended".into()
         } else {
-            format!("{} of {} runs held; more than half have to", self.held(), self.judged())
+            format!("only {} of {} held", self.held(), counted(self.judged(), "run"))
         }
     }
 
-    /// How much of the search is done, and where the time has gone.
-    pub(crate) fn progress_lines(&self) -> Vec<String> {
-        let progress =
-            self.coverage.progress(&self.efforts, self.seconds).filter(|_| self.episodes > 0);
-        let all =
-            [progress, self.coverage.settings_line(), self.unused_words(), self.time_use.line()];
+    /// Which settings and words of `--moves` were not tried, and where the time has gone.
+    pub(crate) fn detail_lines(&self) -> Vec<String> {
+        let unused = self.untried_words().join(", ");
+        let unused = (!unused.is_empty()).then(|| format!("In --moves, but not tried: {unused}"));
+        let all = [self.coverage.settings_line(), unused, self.time_use.line()];
         all.into_iter().flatten().map(|line| whole_line(&line)).collect()
     }
+}
 
-    fn unused_words(&self) -> Option<String> {
-        let unused = self.untried_words();
-        (!unused.is_empty()).then(|| format!("In --moves, but not tried: {}", unused.join(", ")))
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::finds::{Reduced, ViolatingRun};
+    use raftq_harness::adapter::Program;
+
+    /// A run that has as much to say as any can.
+    fn found(number: u64, names: [&str; 3]) -> ViolatingRun {
+        let long = |word: &str| format!("{word} ").repeat(80);
+        let faults =
+            Vec::from_iter((0..9).map(|_| "a partition between 2 nodes and the others".into()));
+        ViolatingRun {
+            name: format!("{number}-invariants"),
+            detail: long(names[0]),
+            symptoms: names.map(|name| (name.into(), long(name))).into(),
+            after: "power_failure".into(),
+            is_strict: Some(true),
+            panics: vec![long("panic"); 3],
+            files: vec![long("file"); 3],
+            settings: [long("setting")].into(),
+            reduced: Some(Reduced { faults: Some(faults), are_needed: true, is_measured: true }),
+            ..ViolatingRun::default()
+        }
     }
 
-    /// The lines about one find, of which these are the runs.
-    fn find_text(
-        &self,
-        (word, name): (&str, &str),
-        all: &[&ViolatingRun],
-        out: &Path,
-        options: &[String],
-    ) -> Vec<String> {
-        let new = all.iter().find(|found| !self.known.has(found));
-        let (first, times) = (new.unwrap_or(&all[0]), all.len());
-        let (word, name) = (if new.is_some() { word } else { "known" }, first_line(name));
-        let at = out.join(&first.name).display().to_string();
-        let mut lines = vec![
-            format!("\n{word}: {name} ({times}x, first after {:.0} s)", first.seconds),
-            format!("  {}", whole_line(headline(&first.detail))),
-        ];
-        let mut add = |label: &str, text: &str| {
-            lines.extend((!text.is_empty()).then(|| format!("  {label:9} {}", whole_line(text))));
+    fn result(state: &State) -> String {
+        let mut output = Output::with_width(80);
+        let overrun = "225 s instead of 150 s: it has also waited for its last runs";
+        let ending = Ending { out: "runs/h".as_ref(), options: &[], overrun, is_verbose: false };
+        state.write_result(&mut output, ending);
+        output.finish()
+    }
+
+    fn state(held: u64) -> State {
+        let notes = (0..9).map(|number| format!("note {number} ").repeat(50)).collect();
+        let runs = [(HELD.into(), held), ("undecided".into(), 1)].into();
+        State {
+            runs,
+            notes,
+            episodes: 99,
+            leaders: 9,
+            program: Some(Program::default()),
+            ..State::default()
+        }
+    }
+
+    #[test]
+    fn two_finds_fit_into_forty_lines_and_the_worse_comes_first() {
+        let all = [["one_vote", "recovers", "set"], ["terms_hold", "durable", "processes"]];
+        let found = (1..).zip(all).map(|(number, names)| found(number, names)).collect();
+        let text = result(&State { found, ..state(0) });
+        assert!(text.lines().count() <= 40, "{text}");
+        let headings = Vec::from_iter(text.lines().filter(|it| it.starts_with(['1', '2'])));
+        assert_eq!(headings[0], "1. Acknowledged writes were lost", "{text}");
+        assert!(text.contains("name      terms_hold after power_failure ("), "{text}");
+    }
+
+    #[test]
+    fn a_hunt_that_holds_fits_into_twenty_lines() {
+        let text = result(&state(9));
+        assert!(text.starts_with("holds: nothing found") && text.lines().count() <= 20, "{text}");
+    }
+
+    #[test]
+    fn a_fault_is_only_called_needed_if_runs_have_shown_that() {
+        let label = |reduced| {
+            let one =
+                ViolatingRun { reduced, faults: vec!["a kill".into()], ..found(1, ["set"; 3]) };
+            let text = result(&State { found: vec![one], ..state(0) });
+            (text.contains("  needs  "), text.contains("strict disk"))
         };
-        add("doubt", &first.doubt);
-        first.panics.iter().for_each(|it| add("log", it));
-        add("after", &first.moves.join(", "));
-        add("settings", &Vec::from_iter(first.settings.clone()).join(", "));
-        first.files.iter().for_each(|it| add("files", it));
-        add("checks", &first.checks);
-        if new.is_none() {
-            let moves: BTreeSet<_> = all.iter().flat_map(|found| found.moves.clone()).collect();
-            add("matched", "by its name alone, which another bug may share");
-            add("all moves", &Vec::from_iter(moves).join(", "));
-        }
-        for line in finds::further_symptoms(first, all) {
-            add("also", &line);
-        }
-        if all.iter().all(|found| found.run() <= self.earlier) {
-            add("earlier", "found before the hunt was resumed");
-        }
-        add("disk", &required_disk::text(all).filter(|_| !self.is_in_memory).unwrap_or_default());
-        add("report", &format!("{at}/report.html"));
-        let retested = out.join(format!("{}-again/report.html", all[0].run()));
-        if retested.exists() {
-            add("retested", &retested.to_string_lossy());
-        }
-        add("again", &privileged(&[&["run".to_owned(), format!("{at}.yaml")], options].concat()));
-        // `raftq shrink` starts clusters of its own.
-        if options.is_empty() && !first.is_unproven {
-            add("reduce", &privileged(&["shrink", &at]));
-        }
-        lines
+        let reduced = |are_needed| Reduced {
+            faults: Some(vec!["a kill".into()]),
+            are_needed,
+            is_measured: true,
+        };
+        assert_eq!([None, Some(reduced(false))].map(label), [(false, false); 2]);
+        assert!(label(Some(reduced(true))).0);
     }
 }
