@@ -79,7 +79,7 @@ fn a_hunt_learns_the_file_operations_and_finds_a_bug_between_two() {
     let at = directory.path();
     let check = "    assert not __import__('glob').glob(args.data + '/*.new'), 'leftover'";
     edit(&at.join("server.py"), START, &format!("{check}\n{START}"));
-    let hunt = "hunt ./adapter.yaml:described --moves operation --seed 1 -j2 --out h \
+    let hunt = "hunt ./adapter.yaml:described --moves operation --seed 1 -j2 --out h -v --no-shrink \
                 --without power_failure,failed_sync,cut,compact,replace,learner,transfer";
     let hunt = raftq(at, hunt).stdout(Stdio::piped()).spawn().expect("raftq runs");
     // On a slow host, a kill that is not aimed may come between the two operations first.
@@ -92,7 +92,7 @@ fn a_hunt_learns_the_file_operations_and_finds_a_bug_between_two() {
     let ended = hunt.wait_with_output().expect("it ends");
     let said = String::from_utf8_lossy(&ended.stdout);
     assert!(place.is_ok() && ended.status.code() == Some(1), "{}: {said}", ended.status);
-    assert_eq!(said.contains("was held at the last of: "), place.ok() == Some(0), "{said}");
+    assert!(said.contains("was held at the last of: "), "{said}");
     let page = fs::read_to_string(at.join("h/hunt.html")).expect("a page");
     for part in ["leftover", "before rename of", "title=\"violated\"", "left out, or not"] {
         assert!(page.contains(part), "{part} is not in {page}");

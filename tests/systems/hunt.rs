@@ -27,8 +27,15 @@ pub(crate) fn raftq(directory: &Path, args: &str) -> Command {
     command
 }
 
+/// Runs a command with all details. `outputs.rs` has what it prints without them, and the
+/// reductions of a hunt.
 pub(crate) fn must_say(directory: &Path, args: &str, code: i32, words: &str) {
-    let ran = raftq(directory, args).output().expect("raftq runs");
+    let more = match args.split(' ').next() {
+        Some("hunt") => " --verbose --no-shrink",
+        Some("lint") => "",
+        _ => " --verbose",
+    };
+    let ran = raftq(directory, &format!("{args}{more}")).output().expect("raftq runs");
     let said = String::from_utf8_lossy(&[ran.stdout, ran.stderr].concat()).into_owned();
     assert!(ran.status.code() == Some(code) && said.contains(words), "{}: {said}", ran.status);
 }
@@ -70,7 +77,7 @@ fn hunt_with_failing(settings: &str) -> String {
     let adapter = adapter.replace("start_within: 10s", "start_within: 5s");
     fs::write(directory.path().join("a.yaml"), format!("{adapter}\nsettings: {settings}\n"))
         .expect("an adapter");
-    let hunt = "hunt ./a.yaml --moves pause --for 8s -j2 --seed 1 --out h";
+    let hunt = "hunt ./a.yaml --moves pause --for 8s -j2 --seed 1 --out h --verbose";
     let mut results = (0..12).map(|_| raftq(directory.path(), hunt).output().expect("raftq runs"));
     let ran = results.find(|ran| String::from_utf8_lossy(&ran.stderr).contains("did not start"));
     let ran = ran.expect("half of the runs have settings");
@@ -82,7 +89,7 @@ fn hunt_with_failing(settings: &str) -> String {
 #[test]
 fn a_node_that_exits_with_a_listed_value_is_a_suspicion() {
     let said = hunt_with_failing("{ s: { values: [1], args: ['--unknown={{ value }}'] } }");
-    assert!(said.contains("suspicion: settings"), "{said}");
+    assert!(said.contains("Suspicion: a node did not start with a setting"), "{said}");
 }
 
 #[test]
@@ -103,7 +110,12 @@ fn a_bug_of_a_server_that_raftq_does_not_know_is_found_and_explained() {
         .filter(|it| !["cut", "bridge"].contains(it));
     let others = others.collect::<Vec<_>>().join(",");
     let hunt = format!("hunt {} --node-arg=--bug=ignore-answer-term", adapter.display());
-    must_say(at, &format!("{hunt} --without {others} --first -j1 --out h"), 1, "  after     ");
+    must_say(
+        at,
+        &format!("{hunt} --without {others} --first -j1 --out h"),
+        1,
+        " (not shown to be needed)",
+    );
     let state: Value =
         serde_json::from_slice(&fs::read(at.join("h/hunt.json")).expect("its state"))
             .expect("JSON");
@@ -112,7 +124,7 @@ fn a_bug_of_a_server_that_raftq_does_not_know_is_found_and_explained() {
     assert!(read(format!("h/{name}/cause.txt")).contains("leader     term"));
     let page = read("h/hunt.html".into());
     assert!(
-        page.contains("Violations by cause")
+        page.contains("<h2 class=\"violated\">1. ")
             && page.contains("<td class=\"judged undecided\">never")
     );
 }
@@ -125,7 +137,7 @@ fn the_run_of_a_hunt_whose_time_is_over_ends_at_its_next_heal() {
                     warm_up: 100ms\nsettle: 100ms\nrounds: 50\n\
                     steps: [{ node: n1, do: pause, for: 50ms }, heal]\n";
     fs::write(at.join("s.yaml"), scenario).expect("a scenario");
-    must_say(at, "hunt s.yaml --for 50ms -j1 --out h", 0, "run 1, 3 nodes, 1 episodes");
+    must_say(at, "hunt s.yaml --for 50ms -j1 --out h", 0, "run 1, 3 nodes, 1 episode,");
 }
 
 #[test]
@@ -159,7 +171,7 @@ steps:
     );
     fs::write(at.join("s.yaml"), scenario).expect("a scenario");
     must_say(at, "run s.yaml --out r", 1, "violated  linearizable");
-    must_say(at, "shrink r --runs 1 --out s", 0, "undone  0 of 1  without `kill`");
+    must_say(at, "shrink r --runs 1 --out s", 0, "without `kill`: it occurred in 0 of 1 run");
     for file in ["s/scenario.yaml", "s/run/scenario.yaml"] {
         let small = fs::read_to_string(at.join(file)).expect("a scenario");
         assert!(small.contains("node: n1") && !small.contains("node: n2"), "{file}: {small}");
@@ -190,7 +202,7 @@ fn a_hunt_that_goes_on_runs_the_plans_that_had_no_result() {
         let state: Value = serde_json::from_str(&text).expect("JSON");
         state["planned"].as_array().expect("a list").clone()
     };
-    must_say(at, "hunt s.yaml --for 0s --out h", 2, "0 of 0 runs held");
+    must_say(at, "hunt s.yaml --for 0s --out h", 2, "undecided: no run has ended");
     // Three runs start, and the first violation ends the others.
     must_say(at, "hunt s.yaml --first -j3 --out h", 1, "violated: ");
     let before = unfinished();
@@ -208,7 +220,7 @@ fn a_hunt_that_goes_on_obeys_its_new_options() {
         let text = fs::read_to_string(at.join("h/hunt.json")).expect("its state");
         serde_json::from_str(&text).expect("JSON")
     };
-    must_say(at, "hunt embedded --moves split --for 0s --out h", 2, "0 of 0 runs held");
+    must_say(at, "hunt embedded --moves split --for 0s --out h", 2, "undecided: no run has ended");
     let mut earlier = state();
     let (cluster, load) = (json!({ "adapter": "embedded" }), json!({ "workload": "set" }));
     let scenario = json!({ "cluster": cluster, "load": load, "rules": [], "lasts": "1s" });

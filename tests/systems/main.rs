@@ -26,6 +26,7 @@ mod member_lists;
 mod member_states;
 mod metrics;
 mod moving;
+mod outputs;
 mod own_binary;
 mod own_raft;
 mod partition;

@@ -75,7 +75,7 @@ fn each_step_of_the_tutorial_ends_as_described() {
             assert_eq!(code, Some(command.ends_with("# exit code 1").into()), "{command}\n{said}");
             if command == "raftq run elections.yaml" {
                 assert!(said.contains("holds     invariants"), "{said}");
-                assert!(said.contains("\"cut the next one off\": active 1x"), "{said}");
+                assert!(said.contains("\"cut the next one off\" ("), "{said}");
             }
             commands += 1;
         }

@@ -54,11 +54,11 @@ fn a_hunt_that_goes_on_after_a_fix_proves_it_first() {
     must_say(at, "hunt s.yaml --for 0s -j3 --out h", 2, &format!("\nfixed: {name}"));
     must_say(at, "retest h --runs 1", 2, "in at least 5 runs");
     edit(&server, START, &crash);
-    must_say(at, "hunt s.yaml --for 0s -j1 --out h", 1, &format!("violated: {name}"));
+    must_say(at, "hunt s.yaml --for 0s -j1 --out h", 1, &format!("name      {name} ("));
     let other = format!("    os.path.exists(args.data + '/state') and os._exit(3)\n{START}");
     edit(&server, &crash, &other);
     must_say(at, "retest h --runs 1 --out o", 1, "shrink o/1.also-1");
-    must_say(at, "hunt s.yaml --for 0s -j5 --out h", 1, "violated: processes after kill");
+    must_say(at, "hunt s.yaml --for 0s -j5 --out h", 1, "name      processes after kill");
     edit(&server, &other, START);
     let find = at.join(run).join("shrunk/scenario.yaml");
     edit(&find, "step 1 acted", "step 1 came");
@@ -95,7 +95,7 @@ rules: [{ node: n1, do: kill, for: 50ms }]";
     fs::write(at.join("f.yaml"), [RESTART, find].concat()).expect("a find");
     must_say(at, "retest f.yaml --runs 1", 2, "the run has not checked `data`");
     edit(&at.join("f.yaml"), "nodes: 1", "nodes: 1, disk: ext4");
-    must_say(at, "retest f.yaml --runs 1", 2, "1 trials in 1 runs have passed");
+    must_say(at, "retest f.yaml --runs 1", 2, "it did not occur in 1 trial of 1 run");
 }
 
 #[test]
@@ -107,7 +107,7 @@ fn a_read_that_fails_does_not_show_that_a_node_has_caught_up() {
     let find = "find: { violates: rejoins, evidence: [read], failed: 5 of 5 }
 rules: [{ node: n1, do: kill, for: 50ms }]";
     fs::write(at.join("f.yaml"), RESTART.replace("set,", "register,") + find).expect("a find");
-    must_say(at, "retest f.yaml --runs 1", 2, "1 trials in 1 runs have passed");
+    must_say(at, "retest f.yaml --runs 1", 2, "it did not occur in 1 trial of 1 run");
     let answers = "answers: &value\n";
     let refusal = "      - { when: key == 'probe/rejoined', is: not done }\n";
     edit(&adapter, answers, &[answers, refusal].concat());
@@ -130,7 +130,9 @@ fn a_node_that_starts_slowly_does_not_violate_recovers() {
 
 #[test]
 fn a_slow_recovery_counts_only_if_it_occurs_again() {
-    for (times, code, words) in [(1, 2, "suspicion: recovers"), (9, 1, "violated: recovers")] {
+    for (times, code, words) in
+        [(1, 2, "Suspicion: the cluster did not"), (9, 1, "1. The cluster did not take writes")]
+    {
         let directory = project();
         let at = directory.path();
         // So many restarted nodes wait 4 s before they stand for election.

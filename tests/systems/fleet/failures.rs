@@ -125,7 +125,7 @@ fn an_agent_undoes_faults_of_its_host_when_it_starts() {
     let mut raftq = fleet.control(&cluster(&fleet), &rules, &["--json", "--allow-process-faults"]);
     // A command has a thread of its own, so either may be done first.
     raftq.await_line("\"own\" n2 command done");
-    raftq.await_line("\"freeze\" n2 cpu done");
+    raftq.await_line("\"freeze\" n2 cpu (");
     host.kill_raftq();
     raftq.await_line("h2 was lost");
     let is_marked = || fs::exists(&mark).expect("its directory");

@@ -16,7 +16,13 @@ settle: 100ms
 
 fn hunt(fleet: &Fleet, args: &str) -> Child {
     let mut command = Command::new(RAFTQ);
-    command.args(["hunt", &fleet.write("s.yaml", SCENARIO), "--out", &fleet.file("hunt")]);
+    command.args([
+        "hunt",
+        "--verbose",
+        &fleet.write("s.yaml", SCENARIO),
+        "--out",
+        &fleet.file("hunt"),
+    ]);
     command.args(["--fleet", &fleet.url(), "--fleet-signing-key", &fleet.file("controller.key")]);
     command.args(args.split(' ')).stdout(Stdio::piped()).stderr(Stdio::piped());
     fleet.net.outside().inside(|| command.spawn()).expect("inside").expect("raftq runs")
@@ -35,7 +41,7 @@ fn the_run_of_a_host_that_is_killed_is_made_by_another() {
     fleet.hosts[1].kill_raftq();
     let ended = hunt.wait_with_output().expect("it ends");
     let said = said(&ended);
-    assert!(said.contains("h2 was lost") && said.contains("Runs: 3 "), "{said}");
+    assert!(said.contains("h2 was lost") && said.contains("Runs: 3,"), "{said}");
     assert!(
         said.contains(" on h1, ") && said.contains(" on h3, ") && !said.contains(" on h2"),
         "{said}"
@@ -50,7 +56,8 @@ fn a_violation_on_another_host_is_kept_here() {
     let ended = ended.expect("it ends");
     assert_eq!(ended.status.code(), Some(1), "{}", said(&ended));
     let found = said(&ended);
-    let run = found.split("raftq shrink ").nth(1).and_then(|it| it.lines().next()).expect(&found);
+    let run =
+        found.split("raftq shrink ").nth(1).and_then(|it| it.split(' ').next()).expect(&found);
     for file in ["report.html", "wire.jsonl.gz", "history.jsonl", "nodes/n1.log"] {
         assert!(std::path::Path::new(run).join(file).is_file(), "{file}: {found}");
     }

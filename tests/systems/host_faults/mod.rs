@@ -44,7 +44,7 @@ checks: [linearizable, durable, recovers]
 lasts: 3s";
     // A single node of `etcd:v3.5` may lose a write here (finds/etcd-14370).
     let ran = run_text(&scenario("adapter: etcd, nodes: 1", rules), &[]);
-    must_end(&ran, 0, "n1 disk done");
+    must_end(&ran, 0, "n1 disk (");
     assert!(ran.events().contains("operations affected"), "{}", ran.events());
     let log = fs::read_to_string(ran.out.join("nodes/n1.log")).expect("a log");
     let month = |log: &str| log.split_once(r#""ts":""#).expect("a time").1[..7].to_owned();
@@ -56,7 +56,7 @@ lasts: 3s";
 fn a_node_is_not_blamed_for_the_loss_of_its_helper() {
     let rules = "rules: [{ node: n1, do: { disk: { slow: 1ms } }, for: 3s }]";
     let mut run = start_text(&scenario("adapter: embedded, nodes: 3", rules), &[]);
-    run.await_word("n1 disk done");
+    run.await_word("n1 disk (");
     let is_helper = |pid: &u32| {
         let words = raftq_common::process::read(*pid, "cmdline").unwrap_or_default();
         words.contains("serve") && words.ends_with("n3\0")
@@ -153,7 +153,7 @@ fn no_loop_device_is_left_even_if_the_helper_is_killed_too() {
     let rules = "rules: [{ node: n1, do: { disk: hang }, for: 1h }]";
     for helper_too in [false, true] {
         let mut run = start_text(&scenario("adapter: embedded, nodes: 1", rules), &[]);
-        run.await_word("n1 disk done");
+        run.await_word("n1 disk (");
         let pid = run.process.pid();
         let own = format!(
             "rqdata-{pid}-{}-",

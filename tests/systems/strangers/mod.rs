@@ -64,17 +64,24 @@ impl Project {
 fn the_leader_is_the_node_that_takes_writes_or_whose_status_is_no_refusal() {
     let project = Project::with_go();
     for (adapter, source) in [("go.yaml", "takes writes"), ("go.yaml:status", "in their status")] {
-        let said = project.scenario(adapter, &[LOAD, KILL]).says("raftq run s.yaml", 0, &[source]);
+        let said =
+            project.scenario(adapter, &[LOAD, KILL]).says("raftq run s.yaml -v", 0, &[source]);
         assert!(said.contains("at most without a successful write"), "it was the leader: {said}");
     }
 }
 
 #[test]
 fn a_hunt_finds_gob_on_localhost_and_a_violation_before_any_fault() {
-    let (project, hunt) = (Project::with_go(), "raftq hunt ./go.yaml:localhost:bug --out hunt -j2");
+    let (project, hunt) =
+        (Project::with_go(), "raftq hunt ./go.yaml:localhost:bug --out hunt -j2 --no-shrink");
     let words = ["`go-rpc`", "log_matching", "rests on the description that raftq has proposed"];
     project.says(&format!("{hunt} --for 1s --without kill,crash,stop"), 1, &words);
     project.says("cat hunt/protocol.yaml", 0, &["Raft.AppendEntries: append_entries"]);
+    let resumed = format!("{hunt} --for 0s");
+    project.says("sed -i 's/name: proposal/name: mine/' hunt/protocol.yaml", 0, &[]);
+    project.says(&resumed, 1, &["the description has changed", "log_matching"]);
+    project.says("echo '  unchecked: log_matching' >>hunt/protocol.yaml", 0, &[]);
+    project.says(&format!("{resumed} 2>&1 | cat"), 0, &["`log_matching` is dropped"]);
     project.says(
         "raftq run --nodes 5 $(ls hunt/?-*.yaml | head -1)",
         4,
@@ -109,7 +116,7 @@ fn a_command_is_enough_to_test_elections() {
     project.scenario("go.yaml:elections", &[KILL]).says("raftq run s.yaml", 4, &["new protocol"]);
     project.describe("go.yaml:elections", &["id: $order"]);
     let words = ["only elections were tested", "held: one leader per term; one vote per member"];
-    project.says("raftq run s.yaml", 0, &words);
+    project.says("raftq run s.yaml -v", 0, &words);
 }
 
 #[test]

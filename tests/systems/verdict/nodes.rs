@@ -60,7 +60,7 @@ fn crashes(fault: &str, when: &str, after: Duration) -> Ran {
 
 #[test]
 fn a_slow_disk_excuses_no_exit() {
-    let ran = crashes("{ disk: { slow: 1ms } }", "n3 disk done", Duration::ZERO);
+    let ran = crashes("{ disk: { slow: 1ms } }", "n3 disk (slow", Duration::ZERO);
     assert_eq!(
         (ran.code, ran.check("processes").as_str()),
         (Some(1), "violated"),
