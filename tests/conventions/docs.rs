@@ -41,6 +41,21 @@ fn anchor(heading: &str) -> String {
 }
 
 #[test]
+fn results_in_the_manual_are_parts_of_real_ones() {
+    let snapshots = fs::read_dir(root().join("tests/systems/outputs")).expect("the snapshots");
+    let read = |entry: std::io::Result<fs::DirEntry>| fs::read_to_string(entry?.path());
+    let snapshots = snapshots.map(read).collect::<Result<Vec<_>, _>>().expect("their texts");
+    let mut checked = 0;
+    for (path, text) in &pages() {
+        for block in blocks(text, "console") {
+            assert!(snapshots.iter().any(|it| it.contains(block)), "{}: {block}", path.display());
+            checked += 1;
+        }
+    }
+    assert!(checked >= 6, "{checked}");
+}
+
+#[test]
 fn links_lead_somewhere() {
     let pages = pages();
     let mut checked = 0;

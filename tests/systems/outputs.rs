@@ -3,7 +3,7 @@
 
 use crate::hunt::raftq;
 use crate::retest::{START, edit, project};
-use raftq_testkit::experiment::{RAFTQ, root};
+use raftq_testkit::experiment::root;
 use std::fs;
 use std::path::Path;
 
@@ -41,11 +41,11 @@ fn result(directory: &Path, args: &str, code: i32, columns: Option<&str>) -> Str
     let [said, progress] = [ran.stdout, ran.stderr].map(|it| String::from_utf8(it).expect("text"));
     assert_eq!(ran.status.code(), Some(code), "{args}: {progress}{said}");
     let here = directory.canonicalize().expect("a path").display().to_string();
-    let program = |line: &str| match line.strip_prefix("  program   ") {
-        Some(path) => format!("  program   /usr/bin/{}\n", path.rsplit('/').next().unwrap_or(path)),
-        None => format!("{}\n", line.replace(RAFTQ, "raftq").replace(&here, "~/kv")),
-    };
-    said.lines().map(program).collect()
+    let mut said = said.replace(&here, "~/kv");
+    if let Some(path) = said.lines().find_map(|line| line.strip_prefix("  program   ")) {
+        said = said.replace(path, &format!("/usr/bin/{}", path.rsplit('/').next().unwrap_or(path)));
+    }
+    said
 }
 
 #[track_caller]

@@ -32,7 +32,7 @@ fn with_server() -> Scratch {
     directory
 }
 
-fn shell(directory: &Path, command: &str) -> (Option<i32>, String) {
+pub(crate) fn shell(directory: &Path, command: &str) -> (Option<i32>, String) {
     let bin = Path::new(env!("CARGO_BIN_EXE_raftq")).parent().expect("a directory");
     let path = format!("{}:{}", bin.display(), std::env::var("PATH").unwrap_or_default());
     let mut shell = Command::new("sh");
@@ -73,7 +73,7 @@ fn each_step_of_the_tutorial_ends_as_described() {
             let code;
             (code, said) = shell(directory.path(), command);
             assert_eq!(code, Some(command.ends_with("# exit code 1").into()), "{command}\n{said}");
-            if command == "raftq run elections.yaml" {
+            if command == "raftq run elections.yaml --verbose" {
                 assert!(said.contains("holds     invariants"), "{said}");
                 assert!(said.contains("\"cut the next one off\" ("), "{said}");
             }
@@ -84,7 +84,7 @@ fn each_step_of_the_tutorial_ends_as_described() {
             assert!(said.contains(text.trim_end()), "{said}");
         }
     }
-    assert_eq!(commands, 13);
+    assert_eq!(commands, 12);
 }
 
 #[test]
