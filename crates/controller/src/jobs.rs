@@ -199,7 +199,9 @@ fn described(job: &Job, node: &str, result: &JobResult) -> String {
     let state = if job.overlap == Overlap::StaysDown { "down" } else { "paused" };
     let name = job.action.name();
     let settings = job.host.as_ref().and_then(|host| host.fault.get().shown());
-    let done = settings.map_or_else(|| format!("{name} done"), |it| format!("{name} ({it})"));
+    // The text of a command can be long, and the line of its rule has shown it.
+    let settings = settings.filter(|_| name != "command").map_or_default(|it| format!(" ({it})"));
+    let done = format!("{name}{settings} done");
     match (result.as_ref().map(|success| &success.remark), job.undo) {
         (Err(Failure::Missed(why)), _) if job.via.is_some() => why.clone(),
         (Err(Failure::Missed(why) | Failure::Failed(why) | Failure::Left(why)), _) => {

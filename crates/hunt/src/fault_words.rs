@@ -140,7 +140,8 @@ mod tests {
     #[test]
     fn each_fault_is_named_once_with_its_nodes() {
         let steps = json!([
-            { "let": { "a": "leader", "b": "random follower" }, "node": "b", "do": { "disk": "trace" } },
+            { "let": { "a": "leader", "b": "random follower" },
+              "node": "b", "do": { "disk": "trace" } },
             { "between": ["a", "rest"], "do": "cut" },
             { "from": "b", "where": { "message": "vote_answer" }, "do": "late" },
             { "node": "b", "do": { "disk": { "error": "sync" } } },

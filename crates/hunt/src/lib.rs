@@ -11,7 +11,7 @@
 //! symptom.rs          what a run has violated;  doubts.rs  what it may have
 //! blame.rs            which fault has led to that
 //! finds.rs            which violations are one bug, and which are known
-//! find_story.rs       what a user reads about one;  fault_words.rs  its faults in plain words
+//! state/              what a user reads about them;  fault_words.rs  faults in plain words
 //! jobs.rs             how many runs fit on the host
 //! attempts.rs         gives more time to moves that miss their situation
 //! survey.rs           finds the protocol of an adapter that has none
@@ -54,7 +54,6 @@ mod episodes;
 mod fault;
 mod fault_words;
 mod find_file;
-mod find_story;
 pub mod finds;
 #[cfg(test)]
 mod generated_evidence;

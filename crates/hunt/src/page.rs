@@ -1,10 +1,10 @@
 //! The page of a hunt: what it has found, reached and tried.
 
-use super::find_story::{FindStory, capitalized};
 use super::finds::by_bug;
 use super::runs::write;
 use super::situations::GOALS;
 use super::state::State;
+use super::state::find_story::{FindStory, capitalized};
 use minijinja::context;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use raftq_common::Error;

@@ -1,5 +1,6 @@
 //! What a hunt has done and learnt, as it is kept in `hunt.json`.
 
+pub(crate) mod find_story;
 pub(crate) mod result;
 
 use super::attempts::Reachability;

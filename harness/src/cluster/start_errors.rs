@@ -15,9 +15,9 @@ const FOREGROUND: &str =
     "start it without `&`, and without an option such as --daemon, in `node` of the adapter";
 
 /// What a node needs that moves a file into its data directory.
-const OTHER_FILE_SYSTEM: &str = "; it may have renamed a temporary file into its data directory, which raftq keeps on a file \
-     system of its own. Put such files there, too: `env: { TMPDIR: '{{ node.data }}' }` in `node` \
-     of the adapter, or -Djava.io.tmpdir for a JVM";
+const OTHER_FILE_SYSTEM: &str = "; it may have renamed a temporary file into its data directory, \
+    which raftq keeps on a file system of its own. Put such files there, too: \
+    `env: { TMPDIR: '{{ node.data }}' }` in `node` of the adapter, or -Djava.io.tmpdir for a JVM";
 
 /// Whether a log has the error `EXDEV`.
 fn has_crossed_devices(log: &str) -> bool {

@@ -2,10 +2,10 @@
 //! faults are blamed, and measures its rate, so that a fix can be proved.
 
 use super::Hunt;
-use crate::find_story::{SHRUNK, best_run};
 use crate::finds::{self, Reduced};
 use crate::runs::rename_find;
 use crate::shrink::Shrink;
+use crate::state::find_story::{SHRUNK, best_run};
 use crate::state::{State, whole_line};
 use raftq_common::Error;
 use raftq_common::clock::{interrupted, now, since};

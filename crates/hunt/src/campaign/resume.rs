@@ -3,7 +3,6 @@
 use super::Hunt;
 use super::time_spent::TimeSpent;
 use crate::find_file::FindFile;
-use crate::find_story::SHRUNK;
 use crate::finds::{self, Reduced, ViolatingRun};
 use crate::plan::Plan;
 use crate::retest::tally::Verdict;
@@ -11,6 +10,7 @@ use crate::retest::{Effort, Other};
 use crate::runs::{Ended, Runs, first_line};
 use crate::space::Space;
 use crate::state::State;
+use crate::state::find_story::SHRUNK;
 use crate::{fault_words, survey};
 use raftq_common::Error;
 use raftq_common::clock::interrupted;

@@ -196,7 +196,7 @@ mod tests {
             }
         }
         efforts.learn(&Situation::Follower.goal(), 20, 40.0);
-        let line = "Progress: 25 % of the pairs were tried; at the pace so far, the other 60 \
+        let line = "25 % of the combinations of a situation and a fault; at this pace, the others \
                     take about 6 min";
         assert_eq!(coverage.progress(&efforts, 120.0).as_deref(), Some(line));
         assert!(coverage.curve(120.0).is_none());

@@ -1,10 +1,10 @@
 //! What a user reads about a find, on the terminal and on the page: its harm, its faults, the
 //! evidence, and the next command.
 
-use super::finds::{self, Reduced, ViolatingRun};
-use super::required_disk;
-use super::runs::first_line;
-use super::state::{State, whole_line};
+use super::{State, whole_line};
+use crate::finds::{self, Reduced, ViolatingRun};
+use crate::required_disk;
+use crate::runs::first_line;
 use raftq_common::text::{abridged, counted, first_of};
 use raftq_kernel::terminal::color::TextStyle;
 use raftq_kernel::terminal::output::Output;
@@ -17,7 +17,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 /// The directory of a run's reduction, in its own.
-pub(super) const SHRUNK: &str = "shrunk";
+pub(crate) const SHRUNK: &str = "shrunk";
 
 /// The most faults that are named.
 const FAULTS_MAX: usize = 3;
@@ -30,24 +30,24 @@ const LINES_MAX: usize = 11;
 const LINE: usize = 64;
 
 /// A label, and its text.
-pub(super) type Row = (&'static str, String);
+pub(crate) type Row = (&'static str, String);
 
 /// How certain a find is, and whether it counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum Standing {
+pub(crate) enum Standing {
     Violated,
     Suspicion,
     Known,
 }
 
 #[derive(Serialize)]
-pub(super) struct FindStory {
-    pub(super) standing: Standing,
+pub(crate) struct FindStory {
+    pub(crate) standing: Standing,
     /// Its name for `--known`.
-    pub(super) name: String,
+    pub(crate) name: String,
     #[serde(skip)]
-    pub(super) harm: Harm,
+    pub(crate) harm: Harm,
     /// The harm as a heading.
     title: String,
     /// What is always shown, what is shown if there is room, and what needs `--verbose`.
@@ -57,7 +57,7 @@ pub(super) struct FindStory {
     /// How often it has occurred.
     occurred: String,
     /// The directory of the run that shows it best, in that of the hunt.
-    pub(super) run: String,
+    pub(crate) run: String,
     /// A command, and what it is for.
     next: (String, &'static str),
 }
@@ -70,7 +70,7 @@ fn worst(found: &ViolatingRun) -> (Harm, &str) {
 }
 
 /// The run that shows a find best.
-pub(super) fn best_run<'f>(all: &[&'f ViolatingRun], out: &Path) -> &'f ViolatingRun {
+pub(crate) fn best_run<'f>(all: &[&'f ViolatingRun], out: &Path) -> &'f ViolatingRun {
     let rank = |found: &&ViolatingRun| {
         (!out.join(&found.name).is_dir(), worst(found).0, found.files.is_empty(), found.run())
     };
@@ -78,7 +78,7 @@ pub(super) fn best_run<'f>(all: &[&'f ViolatingRun], out: &Path) -> &'f Violatin
 }
 
 /// The faults of a find. They are only said to be needed if runs have shown that.
-pub(super) fn faults_row(reduced: Option<&Reduced>, seen: &[String]) -> Row {
+pub(crate) fn faults_row(reduced: Option<&Reduced>, seen: &[String]) -> Row {
     let list = |faults: &[String]| first_of(faults, FAULTS_MAX, ", ");
     match reduced.and_then(|it| Some((it.faults.as_deref()?, it.are_needed))) {
         Some(([], _)) => ("needs", "no fault: it also occurs in an undisturbed cluster".into()),
@@ -89,14 +89,14 @@ pub(super) fn faults_row(reduced: Option<&Reduced>, seen: &[String]) -> Row {
     }
 }
 
-pub(super) fn capitalized(text: &str) -> String {
+pub(crate) fn capitalized(text: &str) -> String {
     let mut letters = text.chars();
     letters.next().map(|first| first.to_ascii_uppercase()).into_iter().chain(letters).collect()
 }
 
 impl FindStory {
     /// All finds and suspicions of a hunt, the worst first. `options` name its running cluster.
-    pub(super) fn all(state: &State, out: &Path, options: &[String]) -> Vec<Self> {
+    pub(crate) fn all(state: &State, out: &Path, options: &[String]) -> Vec<Self> {
         let lists = [(Standing::Violated, &state.found), (Standing::Suspicion, &state.suspicions)];
         let mut stories = Vec::new();
         for (standing, runs) in lists {
@@ -166,7 +166,7 @@ impl FindStory {
     }
 
     /// Writes it as the find with this number.
-    pub(super) fn write(&self, output: &mut Output, number: usize, out: &Path, is_verbose: bool) {
+    pub(crate) fn write(&self, output: &mut Output, number: usize, out: &Path, is_verbose: bool) {
         let Self { name, title, harm, occurred, next: (command, purpose), .. } = self;
         match self.standing {
             Standing::Violated => output.heading(&format!("{number}. {title}"), TextStyle::Bad),
@@ -202,7 +202,7 @@ impl FindStory {
     }
 
     /// Its harm and its evidence, for the moment in which it is found.
-    pub(super) fn notice(&self, out: &Path) -> String {
+    pub(crate) fn notice(&self, out: &Path) -> String {
         let evidence = self.main.iter().find(|(label, _)| *label == "evidence");
         let mut output = Output::for_stderr();
         output.verdict("violated", self.harm.text);

@@ -1,8 +1,8 @@
 //! The result of a hunt, as it is printed: the verdict, the finds, what could not be judged, and
 //! the next command.
 
+use super::find_story::{FindStory, Row, Standing};
 use super::{HELD, State, TRACED, whole_line};
-use crate::find_story::{FindStory, Row, Standing};
 use crate::finds;
 use crate::runs::first_line;
 use raftq_common::text::{abridged, counted, first_of};
