@@ -70,7 +70,7 @@ def measure(args: argparse.Namespace, bug: str) -> Result:
 
     out.mkdir(parents=True)
     server = [f"{EXAMPLE}/adapter.yaml:described", f"--node-arg=--bug={bug}"]
-    if run("hunt", "hunt", *server, "--first", f"--seed={args.seed}") != 1:
+    if run("hunt", "hunt", *server, "--first", "--no-shrink", f"--seed={args.seed}") != 1:
         return Result(bug, "not found")
     name = json.loads((out / "hunt" / "hunt.json").read_text())["found"][0]["name"]
     start = time.monotonic()

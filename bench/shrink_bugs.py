@@ -72,7 +72,7 @@ def measure(raftq: str, bug: str, seed: int, out: Path) -> Result:
 
     out.mkdir(parents=True)
     server = [f"{EXAMPLE}/adapter.yaml:described", f"--node-arg=--bug={bug}"]
-    run("hunt", *server, "--first", "--for=10m", f"--seed={seed}", expected=(1,))
+    run("hunt", *server, "--first", "--no-shrink", "--for=10m", f"--seed={seed}", expected=(1,))
     find = json.loads((out / "hunt" / "hunt.json").read_text())["found"][0]["name"]
 
     start = time.monotonic()

@@ -85,7 +85,7 @@ fn a_fleet_is_set_up_used_and_removed() {
     assert!(again.matches("runs again").count() == 1 && again.contains("0.2: raftq"), "{again}");
     assert!(!fleet.hosts[0].list("/var/lib/raftq-fleet-raftq").contains(&"controller.key".into()));
     let (scenario, out) = (fleet.write("short.yaml", SHORT), fleet.file("out"));
-    let run = ["run", &scenario, "--nodes=2", "--fleet", url, "--out", &out];
+    let run = ["run", &scenario, "--nodes=2", "--fleet", url, "--verbose", "--out", &out];
     let refused = printed(&fleet, RAFTQ, &run).expect_err("another user has no key");
     assert!(refused.contains("authorization violation"), "{refused}");
     let said = raftq(&run).expect("it holds");

@@ -112,7 +112,7 @@ fn ctrl_c_while_settling_restarts_no_container_and_no_other_project_is_taken() {
                 rules: [{ do: { delay: 1ms }, for: 1s }]\nsettle: 10m";
     let (scenario, out) = (lab.file("harmless.yaml", text), lab.directory.path().display());
     let said = sh(&format!(
-        "cd examples/compose; {RAFTQ} run {scenario} --compose . --out {out}/run 2>{out}/log &
+        "cd examples/compose; {RAFTQ} run {scenario} --compose . -v --out {out}/run 2>{out}/log &
          until grep -qs healed {out}/log; do kill -0 $!; sleep 0.1; done
          kill -INT $!; wait $! || cat {out}/log"
     ));
@@ -152,7 +152,7 @@ fn an_adapter_starts_its_nodes_from_an_image_whose_entry_script_drops_root() {
     std::fs::write(directory.path().join("adapter.yaml"), adapter).expect("a file");
     let said = sh(&format!(
         "cd {}; XDG_CACHE_HOME=$LAB {RAFTQ} run {ROOT}/examples/compose/scenario.yaml \
-         --adapter ./adapter.yaml 2>&1",
+         --adapter ./adapter.yaml --verbose 2>&1",
         directory.path().display()
     ));
     assert!(said.contains("kill done") && said.contains("\nholds: "), "{said}");
@@ -170,7 +170,7 @@ fn said(lab: &Lab, words: &str) -> String {
 fn run(lab: &Lab, rules: &str) -> String {
     let head = "cluster: { adapter: etcd }\nload: { workload: set, rate: 20 }\nsettle: 200ms";
     let file = lab.file("kills.yaml", &format!("{head}\nrules: [{rules}]"));
-    format!("run {file} --compose compose")
+    format!("run {file} --compose compose --verbose")
 }
 
 #[test]
@@ -187,7 +187,7 @@ fn data_in_memory_is_destroyed_only_if_it_is_disposable_and_etcd_is_not_blamed()
         assert!(said.contains("is in memory") && said.contains("--disposable"), "{said}");
         assert!(!said.contains("attached to") && !said.ends_with("code 0"), "{said}");
     }
-    let hunted = said(&lab, "hunt etcd --compose compose --for 1s");
+    let hunted = said(&lab, "hunt etcd --compose compose --for 1s --verbose");
     assert!(hunted.contains("No node is ended") && hunted.contains("is in memory"), "{hunted}");
     assert!(hunted.contains("run 1,"), "{hunted}");
     let raftq = lab.attach("");

@@ -205,7 +205,7 @@ impl Lab {
 
     fn run(&self, scenario: &str, more: &str) -> Attached {
         let out = self.directory.path().join(format!("run-{}", clock::now_ns().0));
-        let words = format!("run {scenario} --out {} --allow-process-faults", out.display());
+        let words = format!("run {scenario} -v --out {} --allow-process-faults", out.display());
         self.start(&format!("{words} {} {more}", self.options))
     }
 
@@ -247,7 +247,7 @@ impl Lab {
     fn hunt(&self) {
         let (Self { options, fleet, .. }, out) = (self, self.directory.path().display());
         let said =
-            sh(&format!("{RAFTQ} hunt etcd {options} {fleet} --for 20s --out {out}/hunt 2>&1"));
+            sh(&format!("{RAFTQ} hunt etcd {options} {fleet} -v --for 20s --out {out}/hunt 2>&1"));
         assert!(said.contains("raftq-test/") && said.contains("kill"), "{said}");
         self.assert_clean();
     }

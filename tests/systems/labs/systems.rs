@@ -107,7 +107,7 @@ impl Project {
         };
         let quick = quick.replace("[leader,", victim);
         fs::write(self.directory.path().join("scenario.yaml"), quick).expect("a file");
-        let said = self.raftq("run scenario.yaml --compose . --allow-process-faults", 0);
+        let said = self.raftq("run scenario.yaml --compose . --allow-process-faults -v", 0);
         assert!(said.contains(&format!("{fault} done")) && said.contains("removed its"), "{said}");
 
         self.raftq(&format!("hunt {} --compose . --for 2s --moves {moves}", self.system), 0);

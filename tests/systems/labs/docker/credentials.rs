@@ -140,13 +140,13 @@ fn credentials_are_asked_for_and_last_through_a_kill_a_hunt_and_a_sigkill() {
         ("ETCDCTL_KEY", "certs/client.key"),
     ];
     // The replicas are compared by reads at each node, also at the one that has lost its tokens.
-    let words = format!("{RUN} --capture all --out out/run");
+    let words = format!("{RUN} --capture all --verbose --out out/run");
     project.raftq(&words, &env, 0, &["kill done", "3 nodes agree"]);
 
     // Until the hunt has ended, no other command line and no environment has the password.
     let file = "user: root\ncacert: ca.pem\ncert: client.pem\nkey: client.key\n";
     project.write("certs/connect.yaml", &format!("{file}password: {PASSWORD}\n"));
-    let hunt = "hunt etcd --compose . --connect certs/connect.yaml --for 5s --out out/hunt";
+    let hunt = "hunt etcd --compose . --connect certs/connect.yaml --for 5s -v --out out/hunt";
     project.sh(&format!(
         "mkdir out/seen; {RAFTQ} {hunt} >out/seen/hunt 2>&1 &
          while kill -0 $! 2>/dev/null; do
