@@ -68,7 +68,7 @@ fn start(directory: &Scratch, program: &str, args: Vec<String>) -> Process {
 fn words(directory: &Scratch, text: &str) -> Vec<String> {
     let word = |path: PathBuf| path.display().to_string();
     let out = word(directory.path().join("run"));
-    vec!["run".into(), word(scenario(directory, text)), "--out".into(), out]
+    vec!["run".into(), word(scenario(directory, text)), "--verbose".into(), "--out".into(), out]
 }
 
 fn await_word(file: &Path, word: &str) {

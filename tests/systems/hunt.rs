@@ -32,7 +32,7 @@ pub(crate) fn raftq(directory: &Path, args: &str) -> Command {
 pub(crate) fn must_say(directory: &Path, args: &str, code: i32, words: &str) {
     let more = match args.split(' ').next() {
         Some("hunt") => " --verbose --no-shrink",
-        Some("lint") => "",
+        Some("lint" | "check") => "",
         _ => " --verbose",
     };
     let ran = raftq(directory, &format!("{args}{more}")).output().expect("raftq runs");

@@ -3,7 +3,7 @@
 
 use crate::hunt::raftq;
 use crate::retest::{START, edit, project};
-use raftq_testkit::experiment::root;
+use raftq_testkit::experiment::{RAFTQ, root};
 use std::fs;
 use std::path::Path;
 
@@ -40,8 +40,9 @@ fn result(directory: &Path, args: &str, code: i32, columns: Option<&str>) -> Str
     let ran = command.output().expect("raftq runs");
     let [said, progress] = [ran.stdout, ran.stderr].map(|it| String::from_utf8(it).expect("text"));
     assert_eq!(ran.status.code(), Some(code), "{args}: {progress}{said}");
+    assert!(!progress.contains("isolation") && !progress.contains("guardian"), "{progress}");
     let here = directory.canonicalize().expect("a path").display().to_string();
-    let mut said = said.replace(&here, "~/kv");
+    let mut said = said.replace(&here, "~/kv").replace(&format!("{RAFTQ} "), "raftq ");
     if let Some(path) = said.lines().find_map(|line| line.strip_prefix("  program   ")) {
         said = said.replace(path, &format!("/usr/bin/{}", path.rsplit('/').next().unwrap_or(path)));
     }

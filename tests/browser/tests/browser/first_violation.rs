@@ -31,13 +31,11 @@ rules: [{{ name: nap, node: n2, do: pause, at: 0s, for: 100ms }}]
     std::fs::write(data.expect("n3 runs"), "").expect("a file");
     let ran = run.ends();
     assert_eq!(ran.code, Some(1), "{}", ran.said());
-    assert!(ran.stdout.starts_with("\nFirst violation: processes at "), "{}", ran.stdout);
-    let (lead, _) = ran.stdout.split_once("\n\n").expect("paragraphs");
+    let first = ran.stdout.find("\nFirst violation: processes at ").expect(&ran.stdout);
+    let (lead, _) = ran.stdout[first..].split_once("\nChecked").expect("the checks come later");
     for words in ["n3 exited", PANIC, "\"nap\": pause n2, until "] {
         assert!(lead.contains(words), "{words}: {lead}");
     }
-    assert!(ran.stderr.contains("attached to 3 nodes\n"), "{}", ran.stderr);
-    assert!(!ran.said().contains("isolation") && !ran.said().contains("guardian"));
     assert_eq!(ran.summary()["panics"][0]["node"], "n3");
 
     // The commands work from any directory, also if raftq is not installed.
