@@ -69,7 +69,8 @@ class Hunt:
         if self.process.wait() not in (0, 1, 2):
             sys.exit(f"a hunt has failed; see {self.log}")
         text = self.log.read_text()
-        named = re.findall(r"^\d+\. (Suspicion)?.*?^  name +(.*?) \(in \d", text, re.MULTILINE | re.DOTALL)
+        story = r"^\d+\. (Suspicion)?.*?^  name +(.*?) \(in \d"
+        named = re.findall(story, text, re.MULTILINE | re.DOTALL)
         finds = [name for doubt, name in named if not doubt]
         suspicions = [name for doubt, name in named if doubt]
         runs = [f"{n} {word}" for word, n in re.findall(r"^  (\w+) +(\d+)$", text, re.MULTILINE)]
