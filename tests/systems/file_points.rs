@@ -80,7 +80,8 @@ fn a_hunt_learns_the_file_operations_and_finds_a_bug_between_two() {
     let check = "    assert not __import__('glob').glob(args.data + '/*.new'), 'leftover'";
     edit(&at.join("server.py"), START, &format!("{check}\n{START}"));
     let hunt = "hunt ./adapter.yaml:described --moves operation --seed 1 -j2 --out h -v \
-                --no-shrink --without power_failure,failed_sync,cut,compact,replace,learner,transfer";
+                --no-shrink \
+                --without power_failure,failed_sync,cut,compact,replace,learner,transfer";
     let hunt = raftq(at, hunt).stdout(Stdio::piped()).spawn().expect("raftq runs");
     // On a slow host, a kill that is not aimed may come between the two operations first.
     let aimed = || {
