@@ -91,9 +91,12 @@ steps: [{ node: n1, do: pause, for: 50ms }, { node: n1, do: kill, for: 50ms }, h
 ";
     fs::write(at.join("kv.yaml"), scenario).expect("a scenario");
     must_print(at, "run kv.yaml --out runs/once", 1, "violated");
-    must_print(at, "hunt kv.yaml --first -j3 --out runs/kv", 1, "hunt");
+    // Only the scenario itself restarts a node. Its run has a later number if others end before it.
+    must_print(at, "hunt kv.yaml --first -j3 --moves clock --out runs/kv", 1, "hunt");
+    let mut runs = (1..100).map(|number| format!("runs/kv/{number}-recovers"));
+    let run = runs.find(|run| at.join(run).is_dir()).expect("the run of the find");
     must_print(at, "retest runs/kv --out runs/before", 1, "still-there");
-    must_print(at, "shrink runs/kv/1-recovers", 0, "shrink");
+    must_print(at, &format!("shrink {run}"), 0, "shrink");
     edit(&server, &crash, START);
     must_print(at, "retest runs/kv --runs 1 --out runs/once-more", 2, "not-proved");
     must_print(at, "retest runs/kv --out runs/after", 0, "fixed");
