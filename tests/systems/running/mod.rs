@@ -45,7 +45,8 @@ fn until<T>(what: &str, ready: impl FnMut() -> Option<T>) -> T {
 
 /// Waits until raftq ends. Returns its exit code, and all that it has printed.
 fn end(mut raftq: Process) -> (Option<i32>, String) {
-    let status = raftq.wait(LIMIT).unwrap_or_else(|e| panic!("{e}\n{}", raftq.stdout()));
+    // A command may make a series of runs, which together take longer than one on a slow host.
+    let status = raftq.wait(2 * LIMIT).unwrap_or_else(|e| panic!("{e}\n{}", raftq.stdout()));
     (status.code(), raftq.stdout())
 }
 
