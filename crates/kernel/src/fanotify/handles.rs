@@ -87,12 +87,12 @@ impl NameEvents {
 
     /// Takes the events that wait.
     pub fn take(&self) -> io::Result<Vec<Event>> {
-        let (mut events, mut buffer) = (Vec::new(), Vec::new());
+        let mut events = Vec::new();
         for _ in 0..READS_MAX {
             if rustix::io::ioctl_fionread(&self.0)? == 0 {
                 return Ok(events);
             }
-            buffer.resize(READ_MAX, 0);
+            let mut buffer = vec![0; READ_MAX];
             let length = nix::unistd::read(&self.0, &mut buffer)?;
             let mut rest = &buffer[..length];
             let records = std::iter::from_fn(|| rest.split_off(..word(rest, 0)? as usize));
