@@ -88,8 +88,9 @@ pub(super) fn raftpb(samples: &[Sample]) -> Option<String> {
             [1, 2, 3, 4].map(|field| sample.number(&format!("{start}{field}")));
         matches!(kind, 3 | 4 | 8 | 9) && to != from && to.min(from).min(term) > 0
     };
-    let is_most =
-        |start: &&str| samples.iter().filter(|it| is_at(start, it)).count() * 2 > samples.len();
+    // A call that only delivers a message has an empty response.
+    let filled = samples.iter().filter(|it| !it.bytes.is_empty()).count();
+    let is_most = |start: &&str| samples.iter().filter(|it| is_at(start, it)).count() * 2 > filled;
     let start = starts.into_iter().find(is_most)?;
     let sample = samples.iter().find(|it| is_at(start, it))?;
     let mut text = sample.call.as_ref().map_or(String::new(), |call| {
@@ -231,4 +232,16 @@ pub(super) fn listed(shapes: &[Shape]) -> String {
         );
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_messages_of_etcds_library_are_found_among_as_many_empty_responses() {
+        let append = Sample::of(&[("2.1", 3), ("2.2", 1), ("2.3", 2), ("2.4", 7)]);
+        let text = raftpb(&[append.clone(), Sample::of(&[]), append, Sample::of(&[])]);
+        assert!(text.is_some_and(|text| text.starts_with("each: 2\n")));
+    }
 }

@@ -7,8 +7,8 @@
 //! samples.rs    the frames of a capture, each as a list of fields
 //! shapes.rs     sorts them by their kind; names.rs: what a name says about that
 //! roles.rs      which field is the term, the commit index and so on
-//! fields.rs     the fields of a kind that have no role yet
-//! choice.rs     chooses among the readings of a field, by their scores
+//! unassigned.rs the fields of a kind that have no role yet
+//! best_fit.rs   chooses among the readings of a field, by their scores
 //! terms.rs      the scores of terms and votes; positions.rs: those of indexes
 //! content.rs    which fields of an entry are its content
 //! draft.rs      the text of a description
@@ -18,11 +18,10 @@
 
 #![cfg_attr(not(test), warn(clippy::cast_possible_truncation))]
 
-mod choice;
+mod best_fit;
 mod content;
 pub mod decode;
 mod draft;
-mod fields;
 mod framing;
 mod names;
 mod positions;
@@ -33,3 +32,4 @@ mod roles;
 mod samples;
 mod shapes;
 mod terms;
+mod unassigned;

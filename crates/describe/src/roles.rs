@@ -1,13 +1,13 @@
 //! Finds which field of each kind of message is its term, its commit index and so on: by its name,
 //! or else by how its values behave on the whole capture.
 
-use super::choice::{Choice, Score};
+use super::best_fit::{Choice, Score};
 use super::content;
-use super::fields::{FreeFields, each, is_own};
 use super::names::{has, last_step, plain};
 use super::positions::Appends;
 use super::samples::{ITEM, Leaf, Sample};
 use super::terms::{self, Requests};
+use super::unassigned::{FreeFields, each, is_own};
 use raftq_core::wire::Kind;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -95,7 +95,7 @@ impl<'s> Roles<'s> {
         let mut fields: Fields =
             simple.iter().filter_map(|(key, path)| Some((*key, own.written((*path)?)))).collect();
         let is_vote = matches!(kind, Kind::VoteRequest | Kind::VoteResponse);
-        let pre_vote = own.named(|path| is_vote && has(path, &["prevote"]));
+        let mut pre_vote = own.named(|path| is_vote && has(path, &["prevote"]));
         match kind {
             Kind::Append => self.append(&mut own, group, &mut fields),
             Kind::VoteRequest | Kind::PreVoteRequest | Kind::Snapshot => {
@@ -116,8 +116,11 @@ impl<'s> Roles<'s> {
             }
             _ => {}
         }
-        if kind == Kind::VoteRequest && own.flags().iter().any(|flag| changes(samples, flag)) {
+        let changing = |flag: &&str| kind == Kind::VoteRequest && changes(samples, flag);
+        if let Some(flag) = own.flags().into_iter().find(changing) {
             self.guess("kind", kind, "a flag changes, which may mark pre-votes");
+            // A pre-vote comes first. A flag for a handover would not.
+            pre_vote = pre_vote.or((samples[0].number(flag) == 1).then_some(flag));
         }
         fields.extend(pre_vote.map(|path| ("pre_vote", path.to_owned())));
         fields
@@ -348,4 +351,20 @@ fn changes(samples: &[Sample], path: &str) -> bool {
     let senders = BTreeSet::from_iter(samples.iter().map(Sample::sender));
     BTreeSet::from_iter(samples.iter().map(|it| (it.sender(), it.number(path)))).len()
         > senders.len()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_flag_without_a_name_marks_pre_votes_only_if_the_first_request_has_it() {
+        for (flags, is_pre_vote) in [([1, 0], true), ([0, 1], false)] {
+            let requests = flags.map(|flag| Sample::of(&[("1", 7), ("5", flag)]));
+            let mut roles = Roles::default();
+            let fields = roles.find(Kind::VoteRequest, &requests);
+            assert_eq!(fields.contains(&("pre_vote", "5".into())), is_pre_vote, "{fields:?}");
+            assert!(roles.guesses.contains_key("kind"));
+        }
+    }
 }

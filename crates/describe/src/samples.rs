@@ -244,20 +244,28 @@ pub(super) fn collect(
 }
 
 #[cfg(test)]
+impl Sample {
+    /// A frame of one node with these numbers, and a byte for each.
+    pub(super) fn of(numbers: &[(&str, u64)]) -> Self {
+        Self {
+            position: 0,
+            ends: [Endpoint::new(([127, 0, 0, 1], 1).into()); 2],
+            call: None,
+            is_response: false,
+            fields: numbers.iter().map(|(path, it)| ((*path).into(), Leaf::Number(*it))).collect(),
+            header: 0,
+            bytes: vec![0; numbers.len()],
+        }
+    }
+}
+
+#[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn a_map_in_an_entry_is_a_field_even_if_no_path_can_name_its_keys() {
-        let mut sample = Sample {
-            position: 0,
-            ends: [Endpoint::new(([127, 0, 0, 1], 1).into()); 2],
-            call: None,
-            is_response: false,
-            fields: BTreeMap::new(),
-            header: 0,
-            bytes: Vec::new(),
-        };
+        let mut sample = Sample::of(&[]);
         sample.add("", Value::Nested(Format::Json, br#"{"log":[{"command":{"a b":1}}]}"#), 0);
         assert_eq!(sample.fields.keys().collect::<Vec<_>>(), ["log", "log.[].command"]);
     }
