@@ -2,5 +2,6 @@
 
 mod cycles;
 mod docs;
+mod invariant_table;
 mod makefile;
 mod tidy;

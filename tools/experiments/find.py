@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S python3 -B
 """find.py RAFTQ OUT NAME [RUNS]: `raftq retest` for the affected release of a find, and its control.
 
 Without RUNS, the affected release runs until the bug appears, and the control once. Exit code 0 if
@@ -17,6 +17,8 @@ import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+
+import finds_page
 
 # The runs for the table, and how many of the affected release have to show the bug.
 RUNS = {"affected": 5, "control": 10}
@@ -59,15 +61,12 @@ class Find:
         return 0 if self.results["affected"][0] and not self.results["control"][0] else 1
 
     def store(self):
-        """Writes the rates into its files, and returns the row of the table."""
-        cells = [f"[{self.name}](../{self.folder}/README.md)", self.title.split(": ", 1)[1]]
+        """Writes the rates into its files."""
         for part in RUNS:
             self.about[part]["violated"] = self.rate(part)
-            cells += [self.about[part]["release"], self.rate(part)]
         (self.folder / "find.json").write_text(json.dumps(self.about, indent=2) + "\n")
         for path in self.folder.glob("*.yaml") if self.results["affected"][0] else []:
             path.write_text(re.sub(r"failed: \d+ of \d+", f"failed: {self.rate('affected')}", path.read_text()))
-        return f"| {' | '.join(cells)} |\n"
 
     def is_as_required(self):
         return self.results["affected"][0] >= NEEDED and self.rate("control") == f"0 of {RUNS['control']}"
@@ -82,13 +81,13 @@ def measure(finds):
         with ThreadPoolExecutor(jobs) as pool:
             list(pool.map(lambda job: Find.run(*job), parts))
     minutes = (time.monotonic() - begin) / 60
-    table = f"Measured on {time.strftime('%Y-%m-%d')}, in {minutes:.0f} minutes on {cores} cores:\n\n"
-    table += "| name | bug | affected | violated | control | violated |\n" + "| --- " * 6 + "|\n"
-    table += "".join(find.store() for find in finds)
-    page = Path("docs/finds.md")
-    page.write_text(re.sub(r"Measured on .*\n\n(\|.*\n)+", lambda _: table, page.read_text()))
+    measured = f"Measured on {time.strftime('%Y-%m-%d')}, in {minutes:.0f} minutes on {cores} cores."
+    for find in finds:
+        find.store()
+    finds_page.write()
+    finds_page.PAGE.write_text(re.sub(r"(?m)^Measured on .*$", measured, finds_page.PAGE.read_text()))
     wrong = [find.name for find in finds if not find.is_as_required()]
-    print(f"\n{table}\nnot as required: {', '.join(wrong) or 'none'}")
+    print(f"\n{measured}\nnot as required: {', '.join(wrong) or 'none'}")
     return 1 if wrong else 0
 
 
