@@ -162,6 +162,19 @@ pub fn quoted_paths(paths: &BTreeSet<PathBuf>) -> Option<String> {
     }
 }
 
+/// A text without the sequences that choose colours on a terminal.
+#[must_use]
+pub fn without_colors(text: &str) -> String {
+    let mut parts = text.split("\x1b[");
+    let first = parts.next().unwrap_or_default().to_owned();
+    parts.fold(first, |all, part| {
+        match part.trim_start_matches(|c: char| c.is_ascii_digit() || c == ';').strip_prefix('m') {
+            Some(rest) => all + rest,
+            None => all + "\x1b[" + part,
+        }
+    })
+}
+
 /// A number with its noun, as in `1 run` and `2 runs`.
 #[must_use]
 pub fn counted(count: impl std::fmt::Display, noun: &str) -> String {
@@ -201,6 +214,11 @@ mod tests {
     fn what_would_act_on_a_terminal_is_shown() {
         assert_eq!(shown("read k: 1"), "read k: 1");
         assert_eq!(shown("a\u{1b}[2J\u{7}\r\nb\u{202e}"), "a\\u{1b}[2J\\u{7}\\r\\nb\\u{202e}");
+    }
+
+    #[test]
+    fn only_colours_are_removed() {
+        assert_eq!(without_colors("\x1b[1;31mE\x1b[m x\x1b[2J"), "E x\x1b[2J");
     }
 
     #[test]

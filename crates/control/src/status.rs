@@ -2,7 +2,7 @@
 //! lines.
 
 use raftq_attach::attached::Attached;
-use raftq_common::text::on_terminal;
+use raftq_common::text::{counted, on_terminal};
 use raftq_common::time::Nanos;
 use raftq_kernel::terminal::color::{Line, TextStyle, paint};
 use raftq_kernel::terminal::output::Output;
@@ -111,7 +111,7 @@ impl Status {
         if is_verbose() {
             self.say(&attached.described());
         } else {
-            self.say(&format!("attached to {} nodes", attached.table.members().len()));
+            self.say(&format!("attached to {}", counted(attached.table.members().len(), "node")));
         }
     }
 

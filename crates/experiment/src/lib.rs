@@ -357,7 +357,7 @@ impl RunState<'_> {
         self.inspect_nodes(&cluster, &sessions, &ended, (cut_for, known), &mut findings)?;
         let missing = self.await_members(&findings, optional);
         let failovers = self.failovers(failovers, &findings);
-        findings.lost = lost();
+        (findings.lost, findings.replaced_program) = (lost(), findings.program.replaced());
         if findings.lost.is_none() {
             findings.unused_disks = disk_use::end(&cluster)?;
             findings.other_files = disk_use::other_files(&cluster)?;
@@ -515,7 +515,9 @@ impl RunState<'_> {
         self.enter("warming up");
         let clients: u32 = self.run.scenario.loads.iter().map(|load| load.clients).sum();
         let warm_up = self.run.scenario.warm_up;
-        self.step(&format!("{clients} clients run; warming up for {}", seconds(warm_up)));
+        let clients =
+            if clients == 1 { "1 client runs".into() } else { format!("{clients} clients run") };
+        self.step(&format!("{clients}; warming up for {}", seconds(warm_up)));
         self.wait(warm_up, "warming up", cluster, loads)?;
         // The limit for a time without a write is derived from the undisturbed system.
         let run = self.run;

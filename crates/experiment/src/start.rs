@@ -7,6 +7,7 @@ use raftq_attach::attached::Attached;
 use raftq_attach::tls::PeerSecrets;
 use raftq_common::Error;
 use raftq_common::error::Context as _;
+use raftq_common::text::counted;
 use raftq_core::rules::{Report, Table};
 use raftq_core::wire::Protocol;
 use raftq_discover::pinned;
@@ -178,14 +179,18 @@ impl RunState<'_> {
             cluster.wait_for_leader(adapter.start_within())?;
             let earlier = keys.begin(running)?;
             if earlier > 0 {
-                self.say(&format!("removed {earlier} keys that an earlier run had left"));
+                self.say(&format!(
+                    "removed {} that an earlier run had left",
+                    counted(earlier, "key")
+                ));
             }
         } else {
             let settings = self.run.scenario.settings.iter();
             let settings = Vec::from_iter(settings.map(|(name, value)| format!("{name}: {value}")));
             let settings =
                 settings.first().map_or_default(|_| format!(" with {}", settings.join(", ")));
-            self.say(&format!("starting {} nodes of {}{settings}", cluster.size(), adapter.name()));
+            let nodes = counted(cluster.size(), "node");
+            self.say(&format!("starting {nodes} of {}{settings}", adapter.name()));
             if let Some(notifier) = attached.births() {
                 let secrets = Arc::clone(adapter.secrets());
                 notifier.members(false);
@@ -267,7 +272,7 @@ impl RunState<'_> {
             outcome.warnings.push(why);
         }
         match keys.remove() {
-            Ok(count) => self.say(&format!("removed its {count} keys")),
+            Ok(count) => self.say(&format!("removed its {}", counted(count, "key"))),
             Err(error) => {
                 self.status.borrow_mut().warn(&error.to_string());
                 outcome.warnings.push(error.to_string());

@@ -59,6 +59,8 @@ pub enum Missing {
     FinalReads,
     /// No check was made.
     Checks,
+    /// The program was replaced during the run, so it is unknown which build was tested.
+    Program,
 }
 
 impl Gap {
@@ -104,6 +106,7 @@ impl Missing {
             | Self::Data
             | Self::ExitCause
             | Self::History
+            | Self::Program
             | Self::Checks => false,
         }
     }

@@ -5,6 +5,7 @@ use super::version::parts;
 use super::{Adapter, Inner, Program, find, in_full, releases};
 use crate::text::shown;
 use crate::{Error, Result};
+use std::io::Read as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, PoisonError};
@@ -28,16 +29,35 @@ pub fn given_program(typed: &str) -> Result<String> {
     if !path.metadata().is_ok_and(|it| it.permissions().mode() & 0o111 != 0) {
         return Err(Error::input("it is not executable; name a binary, or a script with `#!`"));
     }
+    if has_windows_line_ends(&path) {
+        return Err(Error::input(
+            "its `#!` line ends with CRLF; save it with the line ends of Unix",
+        ));
+    }
     Ok(std::path::absolute(&path).unwrap_or(path).display().to_string())
 }
 
+/// Linux would take the carriage return for a part of the interpreter's name.
+fn has_windows_line_ends(script: &Path) -> bool {
+    let mut head = [0; 256];
+    let read = std::fs::File::open(script).and_then(|mut file| file.read(&mut head));
+    let line = head[..read.unwrap_or(0)].split(|byte| *byte == b'\n').next().unwrap_or_default();
+    line.starts_with(b"#!") && line.ends_with(b"\r")
+}
+
 /// Whether a file's own binary still applies if its adapter is replaced by `used`. That is so
-/// unless `used` is another adapter, or has a further variant with a binary.
+/// unless `used` starts another system, or has a further variant with a binary.
 #[must_use]
 pub fn keeps_program(written: &str, used: &str) -> bool {
     let ((own, own_variants), (name, variants)) = (find::split(written), find::split(used));
     let mut further = variants.into_iter().filter(|it| !own_variants.contains(it));
-    in_full(own) == in_full(name)
+    // A file that extends a shipped adapter, and does not name a binary, starts the same one.
+    let starts = |name| {
+        let file = &Adapter::load(name).ok()?.inner.file;
+        let system = file.extended().map_or_else(|| in_full(name), str::to_owned);
+        Some((system, file.node.program.0.clone()))
+    };
+    (in_full(own) == in_full(name) || starts(own).is_some_and(|it| Some(it) == starts(name)))
         && !Adapter::load(used).is_ok_and(|it| further.any(|name| it.chooses_binary(name)))
 }
 
@@ -73,7 +93,9 @@ impl Adapter {
                 Error::new(advise(missing) + "; --program PATH tests a build of your own")
             })?;
             self.check_build(&binary).map_err(|stale| Error::new(advise(stale)))?;
-            return self.check_release(binary, &self.advice());
+            let other = "name a binary of that release, or the adapter without one";
+            let is_own = self.inner.file.extended().is_some() && !self.is_packaged();
+            return self.check_release(binary, &if is_own { other.into() } else { self.advice() });
         };
         let binary = find::program(given).map_err(|_| {
             let why = format!("the program {} does not exist", shown(given));

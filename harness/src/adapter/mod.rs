@@ -47,6 +47,7 @@ mod access;
 mod admin;
 mod binary;
 mod build;
+mod builds;
 mod cache;
 mod check;
 mod connect;
@@ -111,6 +112,7 @@ use workdir::WorkDir;
 
 pub use admin::{Joining, Subject};
 pub use binary::{given_program, keeps_program};
+pub use builds::is_script;
 pub use check::schema;
 pub use connect::{Settings, find_names_by};
 pub(crate) use data_places::FreshPlace;

@@ -1,6 +1,7 @@
 //! Finds which binary a cluster runs: the same adapter can find a different release on another
 //! host.
 
+use super::builds::Stamp;
 use super::response::RawResponse;
 use super::transport::command;
 use super::{Adapter, Joining, NodePlace, cluster_fields, shipped};
@@ -8,7 +9,7 @@ use crate::text::shown;
 use crate::{Error, Result};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// How long a binary may take to print its version.
@@ -25,9 +26,15 @@ pub struct Program {
     /// The first line of its version output, if the adapter defines `version_args`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
-    /// The files that its arguments name, such as a script.
+    /// The files that its arguments name, such as a script, and those with the code of its process.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub files: Vec<String>,
+    /// The script or the other binary that it runs, if it is an interpreter or a wrapper.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub runs: Option<String>,
+    /// These two as they were when the nodes had started.
+    #[serde(skip)]
+    pub stamps: Vec<(PathBuf, Stamp)>,
 }
 
 impl Program {
@@ -35,7 +42,8 @@ impl Program {
     #[must_use]
     pub fn text(&self) -> String {
         let version = self.version.as_ref().map_or_default(|version| format!(" ({version})"));
-        shown(&format!("{}{version}", self.path)).into_owned()
+        let runs = self.runs.as_ref().map_or_default(|runs| format!(", which runs {runs}"));
+        shown(&format!("{}{version}{runs}", self.path)).into_owned()
     }
 }
 
@@ -44,7 +52,7 @@ impl Adapter {
     pub fn program(&self, nodes: &[NodePlace]) -> Result<Program> {
         if let Some((image, name)) = self.inner.image()?.zip(self.inner.file.node.image.clone()) {
             let version = Some(format!("image {}", &image.id[..12]));
-            return Ok(Program { path: name, version, files: Vec::new() });
+            return Ok(Program { path: name, version, ..Program::default() });
         }
         let launch = self.launch(nodes, 0, &Joining::new(nodes.len()))?;
         let named = launch.args.iter().filter_map(|arg| std::fs::canonicalize(arg).ok());
@@ -82,7 +90,7 @@ impl Adapter {
         Program {
             path: path.display().to_string(),
             version: raw.as_ref().and_then(version),
-            files: Vec::new(),
+            ..Program::default()
         }
     }
 

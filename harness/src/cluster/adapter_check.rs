@@ -114,7 +114,8 @@ impl Cluster {
 
     fn try_operations(&self, session: &mut dyn Session, report: &mut dyn FnMut(Tried)) {
         use Response::{Done, Listing, Refused};
-        let (key, new) = (|| "set/check/a".to_owned(), || "check-new".to_owned());
+        // The keys of the workloads have slashes and dots, too.
+        let (key, new) = (|| "set/check/a".to_owned(), || "check0.new".to_owned());
         let value = |text: Option<&str>| Response::Value(text.map(str::to_owned));
         let cas = |from: &str| Request::Cas { key: key(), from: from.into(), to: "b".into() };
         let create = |key| Request::Create { key, value: "c".into() };

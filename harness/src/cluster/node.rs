@@ -6,10 +6,10 @@ use super::machine::{Machine, NodeAction};
 use super::panics::null_pointer::NullPointer;
 use super::panics::{EXCUSED, EXITED, NOTE};
 use crate::adapter::{Adapter, CleanLog, Joining, Program};
-use crate::clock::{Deadline, now};
+use crate::clock::{Deadline, now, since};
 use crate::error::Context;
 use crate::process::end_of;
-use crate::text::on_terminal;
+use crate::text::{on_terminal, without_colors};
 use crate::{Error, Result};
 use raftq_common::disk_report::DiskReport;
 use raftq_common::host_fault::Script;
@@ -53,7 +53,8 @@ pub(super) struct Node {
     state: NodeState,
     starts: u32,
     is_adopted: bool,
-    /// The time of its last start.
+    /// When it was created, and the time of its last start.
+    made: Duration,
     started: Duration,
     /// Whether its data was removed since its last start.
     wiped: bool,
@@ -100,6 +101,7 @@ impl Node {
             state: NodeState::Down,
             starts: 0,
             is_adopted: false,
+            made: now(),
             started: Duration::ZERO,
             wiped: false,
             excuses: Excuses::default(),
@@ -117,7 +119,10 @@ impl Node {
     }
 
     pub(super) fn program(&self) -> Result<Program> {
-        self.machine.program()
+        let (program, pids) = (self.machine.program()?, self.machine.pids());
+        // Of an image or another host, this host does not have the files.
+        let is_here = !pids.is_empty() && Path::new(&program.path).is_absolute();
+        Ok(if is_here { program.seen_in(&pids, since(self.made)) } else { program })
     }
 
     /// Takes over a node that runs already.
@@ -407,7 +412,7 @@ impl Node {
 
     /// The last lines of its log, indented.
     pub(super) fn log_tail(&self) -> String {
-        let text = self.tail();
+        let text = without_colors(&self.tail());
         let lines: Vec<&str> = text.lines().collect();
         let last = &lines[lines.len().saturating_sub(12)..];
         on_terminal(&self.adapter.secrets().hide(&format!("    {}", last.join("\n    "))), false)

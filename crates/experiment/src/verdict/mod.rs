@@ -134,6 +134,8 @@ pub struct Findings {
     pub unchanged_loads: Vec<String>,
     /// The gaps that files outside the data directories cause.
     pub other_files: Vec<(Missing, String)>,
+    /// A file of the program that was replaced during the run.
+    pub replaced_program: Option<String>,
     /// Why the leader that the nodes report is in doubt.
     pub several_leaders: Option<&'static str>,
     /// What helps to understand the result.
@@ -374,6 +376,10 @@ impl Recording<'_> {
         gaps.extend(unused.map(|why| self.gap(Missing::Fault, why, found.faults_ns)));
         let other = found.other_files.iter();
         gaps.extend(other.map(|(missing, why)| self.gap(*missing, why, found.faults_ns)));
+        gaps.extend(found.replaced_program.as_ref().map(|file| {
+            let cause = format!("{file} was replaced during the run; repeat it with one build");
+            self.gap(Missing::Program, cause, (0, self.end))
+        }));
         // Every node has run, so each has sent messages.
         let unread = network.wire.iter().filter(|wire| !wire.unread_nodes.is_empty());
         gaps.extend(unread.map(|wire| {

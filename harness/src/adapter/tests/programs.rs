@@ -100,12 +100,25 @@ fn a_typed_program_has_to_be_an_executable_file() {
     std::fs::set_permissions(path("kv"), std::fs::Permissions::from_mode(0o755)).expect("a mode");
     std::os::unix::fs::symlink("kv", path("link")).expect("a link");
     assert_eq!(given_program(&path("link")).expect("it is executable"), path("link"));
+    std::fs::write(path("kv"), "#!/bin/sh\r\nexec kv\r\n").expect("a script");
+    assert!(given_program(&path("kv")).is_err_and(|error| error.message.contains("CRLF")));
     assert!(given_program("sh").expect("it is in the PATH").ends_with("/sh"));
 }
 
 #[test]
 fn a_files_program_stays_unless_the_other_adapter_names_a_binary() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let file = |name: &str, text: &str| {
+        std::fs::write(directory.path().join(name), text).expect("a file");
+        directory.path().join(name).display().to_string()
+    };
+    let plain = file("plain.yaml", "extends: etcd\n");
+    let own = file("own.yaml", "extends: etcd\nnode: { program: /bin/true }\n");
     for (written, used, is_kept) in [
+        ("etcd", plain.as_str(), true),
+        (&plain, "etcd:quick", true),
+        ("etcd", &own, false),
+        ("nats", &plain, false),
         ("etcd:quick", "etcd", true),
         ("etcd", "etcd:quick:small-log", true),
         ("etcd:v3.7", "etcd:v3.7:quick", true),

@@ -83,9 +83,9 @@ fn versions_are_compared_by_their_numbers() {
     let etcd = Adapter::load("etcd").expect("the adapter");
     let too_old = |version: &str| {
         etcd.too_old(&Program {
-            files: Vec::new(),
             path: "etcd".into(),
             version: Some(format!("etcd Version: {version}")),
+            ..Program::default()
         })
     };
     assert!(too_old("3.3.25").is_some_and(|why| why.contains("`raftq get etcd:v3.5`")));
