@@ -41,9 +41,12 @@ fn result(directory: &Path, args: &str, code: i32, columns: Option<&str>) -> Str
     let [said, progress] = [ran.stdout, ran.stderr].map(|it| String::from_utf8(it).expect("text"));
     assert_eq!(ran.status.code(), Some(code), "{args}: {progress}{said}");
     assert!(!progress.contains("isolation") && !progress.contains("guardian"), "{progress}");
+    let mut attached = progress.lines().filter(|line| line.contains("attached to"));
+    assert!(attached.all(|line| line.ends_with(" node") || line.ends_with(" nodes")), "{progress}");
     let here = directory.canonicalize().expect("a path").display().to_string();
     let mut said = said.replace(&here, "~/kv").replace(&format!("{RAFTQ} "), "raftq ");
-    if let Some(path) = said.lines().find_map(|line| line.strip_prefix("  program   ")) {
+    let program = said.lines().find_map(|line| line.strip_prefix("  program   "));
+    if let Some(path) = program.and_then(|line| line.split(", which runs").next()) {
         said = said.replace(path, &format!("/usr/bin/{}", path.rsplit('/').next().unwrap_or(path)));
     }
     said
@@ -100,6 +103,30 @@ steps: [{ node: n1, do: pause, for: 50ms }, { node: n1, do: kill, for: 50ms }, h
     edit(&server, &crash, START);
     must_print(at, "retest runs/kv --runs 1 --out runs/once-more", 2, "not-proved");
     must_print(at, "retest runs/kv --out runs/after", 0, "fixed");
+}
+
+/// Any restart crashes the server. So the known kill shows the same panic as the new power failure,
+/// which might have had a cause of its own.
+#[test]
+fn a_reduction_does_not_turn_a_new_find_into_a_known_one() {
+    let directory = project();
+    let at = directory.path();
+    let crash = format!("    assert not os.path.exists(args.data + '/state')\n{START}");
+    edit(&at.join("server.py"), START, &crash);
+    let scenario = "cluster: { adapter: ./adapter.yaml, nodes: 1 }
+load: { workload: set, clients: 1, rate: 20 }
+warm_up: 300ms
+settle: 100ms
+steps: [{ node: n1, do: power_failure, for: 50ms }, heal]
+";
+    fs::write(at.join("kv.yaml"), scenario).expect("a scenario");
+    fs::write(at.join("known.txt"), "processes:server.py:main after kill\n").expect("a name");
+    let hunt = "hunt kv.yaml -j3 --moves clock --known known.txt --out h";
+    for options in ["--first", "--for 0s"] {
+        let said = result(at, &format!("{hunt} {options}"), 1, None);
+        assert!(said.contains("show the known `processes:server.py:main after kill`"), "{said}");
+        assert!(said.starts_with("violated: 1 find"), "{said}");
+    }
 }
 
 #[test]

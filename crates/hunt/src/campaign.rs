@@ -322,6 +322,9 @@ impl Hunt {
             jobs.learn(ended.result.as_ref().ok().and_then(|summary| summary.host.as_ref()));
             let no_room = self.spend(&ended);
             time.update(&mut state);
+            if self.ends_for_rebuild(&mut state, (&plan, &ended), status)? {
+                break;
+            }
             if let Some(note) = self.leave_out(space, &plan, &ended) {
                 state.adjust(note, status);
                 last_error = ended.result.as_ref().err().cloned().or(last_error);
@@ -358,10 +361,7 @@ impl Hunt {
             return Err(error);
         }
         self.print_result((&mut state, &time), options)?;
-        if is_lost && state.new_finds() == 0 {
-            return Err(Error::with_hint("all hosts were lost", "see the logs of their agents"));
-        }
-        Ok(state.exit_code())
+        exit_code(&state, is_lost)
     }
 
     /// Reduces the finds that are left at the end of a search that `began` at this time.
@@ -450,6 +450,14 @@ impl Hunt {
         space.is_quick &= !self.keeps_timeouts;
         Ok(space)
     }
+}
+
+/// A hunt without a find fails if its fleet `is_lost`.
+fn exit_code(state: &State, is_lost: bool) -> Result<u8, Error> {
+    if is_lost && state.new_finds() == 0 {
+        return Err(Error::with_hint("all hosts were lost", "see the logs of their agents"));
+    }
+    Ok(state.exit_code())
 }
 
 fn has_room(runs: &Runs<Plan>, jobs: &Jobs) -> bool {

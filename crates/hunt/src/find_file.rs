@@ -106,6 +106,23 @@ impl FindFile {
     }
 }
 
+/// Says so if the working directory has a namesake of an adapter that is outside it, as in the copy
+/// of a project. The user probably means that one.
+pub(crate) fn other_adapter(adapter: &str) -> Option<String> {
+    let (path, variants) = adapter.split_at(adapter.find(':').unwrap_or(adapter.len()));
+    let (path, here) = (Path::new(path), std::env::current_dir().ok()?);
+    let name = path.file_name().filter(|_| path.is_absolute())?;
+    let (used, own) = (path.canonicalize().ok()?, here.join(name).canonicalize().ok()?);
+    (!used.starts_with(&here) && used != own).then(|| {
+        let (path, name) = (path.display(), name.display());
+        let text = format!(
+            "the adapter is {path}, and not ./{name}; choose one of them with `raftq retest \
+             --adapter ./{name}{variants}`"
+        );
+        shown(&text).into_owned()
+    })
+}
+
 /// The stretched scenarios of a find, without those that exceed a limit of scenario files.
 fn stretched(find: &Find, written: &EditableScenario, meant: &Scenario) -> Vec<EditableScenario> {
     use CheckName::{Available, Downtime, Elections};

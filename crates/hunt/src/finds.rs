@@ -110,6 +110,12 @@ pub(super) struct Reduced {
     pub(super) are_needed: bool,
     /// Whether its rate is known, so that a fix can be proved.
     pub(super) is_measured: bool,
+    /// The name that the find had before, if that was another one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) seen_as: Option<String>,
+    /// The known find at which the reduction has ended. It then shows nothing about this one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) known: Option<String>,
 }
 
 impl ViolatingRun {
@@ -317,6 +323,20 @@ pub(super) fn by_bug(all: &[ViolatingRun]) -> BTreeMap<String, Vec<&ViolatingRun
     bugs
 }
 
+/// The lines of [`FILE`]. A later hunt sees a bug under the name that it had before its reduction,
+/// so that is listed, too, unless the new name includes it.
+pub(super) fn lines(all: &[ViolatingRun]) -> Vec<String> {
+    let bugs = by_bug(all);
+    let mut lines = Vec::new();
+    for (key, runs) in &bugs {
+        let earlier = runs.iter().filter_map(|run| run.reduced.as_ref()?.seen_as.as_ref());
+        let earlier = earlier.filter(|name| key.contains(" after ") && !bugs.contains_key(*name));
+        lines.extend(earlier.map(|name| format!("{name}  # the next find, before its reduction")));
+        lines.push(format!("{key}  # {}", runs[0].name));
+    }
+    lines
+}
+
 /// A line for each violation in the runs of a find, besides the one that is `shown`. It may be an
 /// effect of that one, or a bug of its own.
 pub(super) fn further_symptoms(shown: &ViolatingRun, all: &[&ViolatingRun]) -> Vec<String> {
@@ -419,6 +439,17 @@ mod tests {
             ("watch", 3),
         ];
         assert_eq!(bugs, wanted.map(|(key, count)| (key.to_owned(), count)));
+    }
+
+    #[test]
+    fn the_list_of_finds_matches_a_bug_before_its_reduction() {
+        let seen = found("durable", "", "power_failure");
+        for (after, count) in [("kill", 2), ("", 1)] {
+            let reduced = Some(Reduced { seen_as: Some(seen.key()), ..Reduced::default() });
+            let lines = lines(&[ViolatingRun { reduced, ..found("durable", "", after) }]);
+            assert!(Known::parse(&lines.join("\n"), false).expect("names").has(&seen));
+            assert_eq!(lines.len(), count, "{lines:?}");
+        }
     }
 
     #[test]

@@ -1,10 +1,13 @@
-//! Whether the program under test has changed since an earlier hunt.
+//! Whether the program under test has changed, since an earlier hunt or during this one.
 
+use raftq_harness::adapter::is_script;
+use raftq_results::gap::Missing;
 use raftq_results::verdict_stored::Summary;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 /// The most entries of directories that are searched for the other files of a script.
 const ENTRIES_MAX: usize = 5_000;
@@ -39,6 +42,13 @@ impl ProgramFiles {
         self.0.iter().filter(|(path, was)| stamp(path) != **was).map(|it| it.0.clone()).collect()
     }
 
+    /// Whether a run of this `age` may have had another build than the earlier ones.
+    pub(super) fn is_rebuilt(&self, summary: &Summary, age: Duration) -> bool {
+        let mut builds = summary.program.iter().flat_map(|program| program.builds(age));
+        summary.gaps.iter().any(|gap| gap.missing == Missing::Program)
+            || builds.any(|(path, _)| self.0.get(path).is_some_and(|was| stamp(path) != *was))
+    }
+
     /// Takes all files as they are now.
     pub(super) fn accept_all(&mut self) {
         self.0.iter_mut().for_each(|(path, was)| *was = stamp(path));
@@ -47,9 +57,7 @@ impl ProgramFiles {
 
 /// A script also stands for the files with its extension in and below its directory.
 fn stamp(path: &Path) -> u64 {
-    const SCRIPTS: [&str; 9] = ["py", "js", "mjs", "cjs", "ts", "rb", "exs", "lua", "jar"];
-    let is_script = SCRIPTS.iter().any(|it| path.extension().is_some_and(|own| own == *it));
-    let mut open = Vec::from_iter(path.parent().filter(|_| is_script).map(Path::to_owned));
+    let mut open = Vec::from_iter(path.parent().filter(|_| is_script(path)).map(Path::to_owned));
     let (mut files, mut seen) = (vec![path.to_owned()], 0);
     while let Some(directory) = open.pop().filter(|_| seen < ENTRIES_MAX) {
         for entry in directory.read_dir().into_iter().flatten().flatten() {

@@ -130,6 +130,9 @@ pub(super) struct State {
     /// For each invariant, whether any run has tested it.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     invariants: BTreeMap<String, bool>,
+    /// Whether the hunt has ended early, because the program was rebuilt.
+    #[serde(skip)]
+    pub(super) is_rebuilt: bool,
     /// The number of runs before this hunt went on.
     #[serde(skip)]
     pub(super) earlier: u64,
@@ -167,7 +170,19 @@ impl State {
                 Err(refuse("a newer raftq has hunted there".into()))
             }
             state if state.cluster != cluster => {
-                Err(refuse("it has the hunt of another cluster".into()))
+                let keys = [&state.cluster, &cluster].into_iter().filter_map(Value::as_object);
+                let differs = |key: &&String| state.cluster[key] != cluster[key];
+                let with =
+                    keys.flat_map(|all| all.keys()).find(differs).map_or_default(
+                        |key| match &state.cluster[key] {
+                            Value::Null => format!(", without `{key}`"),
+                            was => whole_line(&format!(", with `{key}: {was}`")),
+                        },
+                    );
+                Err(refuse(format!(
+                    "it has the hunt of another cluster{with}; `raftq retest` tests its finds with \
+                     another --program or --adapter"
+                )))
             }
             state => Ok(Self { earlier: state.count(), ..state }.migrated()),
         }
@@ -213,10 +228,7 @@ impl State {
 
     pub(super) fn save(&self, out: &Path) -> Result<(), Error> {
         if !self.found.is_empty() || out.join(finds::FILE).exists() {
-            let line =
-                |(key, all): (String, Vec<&ViolatingRun>)| format!("{key}  # {}", all[0].name);
-            let lines =
-                finds::by_bug(&self.found).into_iter().map(|it| whole_line(&line(it)) + "\n");
+            let lines = finds::lines(&self.found).into_iter().map(|line| whole_line(&line) + "\n");
             // A resumed hunt may still have the names of an earlier release.
             let is_precise = self.found.iter().all(|run| !run.symptoms.is_empty());
             let header = (is_precise && lines.len() > 0).then(|| format!("{}\n", finds::HEADER));
@@ -362,7 +374,7 @@ impl State {
 
     /// The number of runs that were meant to test something, and that no known bug has ended.
     fn judged(&self) -> u64 {
-        let outdated = self.runs.get(OUTDATED).copied().unwrap_or(0);
+        let outdated = self.outdated();
         let known = self.found.iter().filter(|it| self.known.has(it) && it.run() > outdated);
         let traced = self.runs.get(TRACED).copied().unwrap_or(0);
         self.count().saturating_sub(outdated + traced + known.count() as u64)
@@ -404,7 +416,12 @@ impl State {
         ledger.record_many(Outcome::Suspect, self.has_suspicions().into());
         ledger.record_many(Outcome::Suspect, self.coverage.never_started().len() as u64);
         ledger.record_many(Outcome::Suspect, self.has_missed_selection().into());
+        ledger.record_many(Outcome::Missing, self.is_rebuilt.into());
         ledger.requiring(self.judged() / 2 + 1).verdict().exit_code()
+    }
+
+    fn outdated(&self) -> u64 {
+        self.runs.get(OUTDATED).copied().unwrap_or(0)
     }
 
     pub(super) fn count(&self) -> u64 {

@@ -41,6 +41,12 @@ pub(super) fn violated(summary: &Summary) -> impl Iterator<Item = &Finding> {
     summary.findings.iter().filter(|finding| finding.verdict == CheckVerdict::Violated)
 }
 
+/// What a node has printed last, if this is the detail of its exit.
+pub(super) fn last_log_line(detail: &str) -> Option<&str> {
+    let (_, log) = detail.split_once("its log ends:\n")?;
+    log.lines().map(str::trim).rfind(|line| !line.is_empty() && !line.starts_with("--- raftq"))
+}
+
 fn on_run_clock(summary: &Summary, rules_s: f64) -> u64 {
     let start = summary.timeline.rules_start_ns.unwrap_or_default() as f64 / 1e9;
     Duration::try_from_secs_f64(start + rules_s).map_or(0, |time| Nanos::from(time).0)

@@ -34,7 +34,8 @@ pub fn headline(detail: &str) -> &str {
 pub fn gist(detail: &str) -> String {
     let proof = "Some order of the operations explains every response before it, and none explains \
                  this one, too. ";
-    headline(detail).replace(proof, "")
+    // Only the whole result of a run has that warning.
+    headline(detail).replace(proof, "").replace("; see the warning)", ")")
 }
 
 /// Returns the violations of a story that is otherwise complete.

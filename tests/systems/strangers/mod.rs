@@ -74,7 +74,7 @@ fn the_leader_is_the_node_that_takes_writes_or_whose_status_is_no_refusal() {
 fn a_hunt_finds_gob_on_localhost_and_a_violation_before_any_fault() {
     let (project, hunt) =
         (Project::with_go(), "raftq hunt ./go.yaml:localhost:bug --out hunt -j2 --no-shrink");
-    let words = ["`go-rpc`", "log_matching", "rests on the description that raftq has proposed"];
+    let words = ["`go-rpc`", "log_matching", "the description that raftq has proposed"];
     project.says(&format!("{hunt} --for 1s --without kill,crash,stop"), 1, &words);
     project.says("cat hunt/protocol.yaml", 0, &["Raft.AppendEntries: append_entries"]);
     let resumed = format!("{hunt} --for 0s");
@@ -82,6 +82,11 @@ fn a_hunt_finds_gob_on_localhost_and_a_violation_before_any_fault() {
     project.says(&resumed, 1, &["the description has changed", "log_matching"]);
     project.says("echo '  unchecked: log_matching' >>hunt/protocol.yaml", 0, &[]);
     project.says(&format!("{resumed} 2>&1 | cat"), 0, &["`log_matching` is dropped"]);
+    // Its faults come again, and are judged by the new description.
+    let state = project.says("cat hunt/hunt.json", 0, &[]);
+    let state: serde_json::Value = serde_json::from_str(&state).expect("JSON");
+    let protocol = &state["planned"][0]["scenario"]["cluster"]["protocol"];
+    assert_eq!(protocol["unchecked"], "log_matching", "{state}");
     project.says(
         "raftq run --nodes 5 $(ls hunt/?-*.yaml | head -1)",
         4,

@@ -69,7 +69,8 @@ impl Hunt {
         Ok(())
     }
 
-    /// Takes back what the messages seemed to show, if they are read in another way `now`.
+    /// Takes back what the messages seemed to show, if they are read in another way `now`. It may
+    /// have been true all the same, so its scenario is the first to run.
     pub(super) fn withdraw_misread(&self, state: &mut State, now: Protocol, status: &mut Status) {
         let Ok(capture) = survey::recording(&self.out.join(survey::RUN)) else { return };
         let is_corrected = |found: &&ViolatingRun| {
@@ -86,7 +87,14 @@ impl Hunt {
                 let is_misread = || all.iter().find_map(is_corrected) == Some(true);
                 if Harm::is_on_wire(all[0].symptom()) && is_misread() {
                     let name = shown(&name);
-                    status.say(&format!("`{name}` is dropped: it rested on the old description"));
+                    status.say(&format!(
+                        "`{name}` is dropped: it rested on the old description; its faults come \
+                         again"
+                    ));
+                    let file = all.iter().find_map(|found| self.as_found(found).ok());
+                    let plan =
+                        file.map(|it| Plan { scenario: it.scenario.json(), ..Plan::default() });
+                    state.planned.splice(..0, plan.filter(|plan| plan.check_adapter().is_ok()));
                     withdrawn.extend(all.iter().map(|found| found.run()));
                 }
             }

@@ -9,6 +9,7 @@ use crate::plan::Plan;
 use crate::runs::{Ended, first_line, write};
 use crate::situations::{self, Observations};
 use crate::state::find_story::FindStory;
+use crate::state::result::REBUILT;
 use crate::state::{HELD, SUSPECTED, State, TRACED, whole_line};
 use crate::symptom::{is_about_time, violated};
 use crate::{doubts, required_disk, survey, yaml};
@@ -17,6 +18,7 @@ use raftq_common::text::counted;
 use raftq_control::status::Status;
 use raftq_results::facts::Fact;
 use raftq_results::gap::Missing;
+use raftq_results::harm::Harm;
 use raftq_results::outcome::HOLDS;
 use raftq_results::stored_run::StoredRun;
 use raftq_results::verdict_stored::Summary;
@@ -65,6 +67,26 @@ impl Hunt {
             self.record(state, plan, ended, status)?;
         }
         Ok(())
+    }
+
+    /// Whether the hunt ends with this run, since it may have had a new build. Its result then
+    /// counts only if it is a violation.
+    pub(super) fn ends_for_rebuild(
+        &self,
+        state: &mut State,
+        (plan, ended): (&Plan, &Ended),
+        status: &mut Status,
+    ) -> Result<bool, Error> {
+        let summary = ended.result.as_ref().ok().filter(|_| ended.host.is_none());
+        let Some(summary) = summary.filter(|it| state.sources.is_rebuilt(it, ended.lasted)) else {
+            return Ok(false);
+        };
+        status.warn(REBUILT);
+        if violated(summary).next().is_some() {
+            self.record(state, plan, ended, status)?;
+        }
+        state.is_rebuilt = true;
+        Ok(true)
     }
 
     /// Takes in the result of a run, and shows its find at once if that is new.
@@ -171,7 +193,11 @@ fn judge(
         let found = ViolatingRun::of(run, summary, doubt, plan, shown, number)?;
         // Not every run shows that the nodes write no file.
         let forgets = found.forgets || (state.is_in_memory && restarts(&found.after));
-        Some(ViolatingRun { forgets, seconds: state.seconds, ..found })
+        let wire = summary.network.wire.as_ref().filter(|_| Harm::is_on_wire(found.symptom()));
+        let doubt = wire.filter(|_| found.is_unproven).and_then(|it| it.coverage.doubts.first());
+        let doubt =
+            doubt.map_or_default(|why| format!("in the description of the protocol, {why}"));
+        Some(ViolatingRun { forgets, doubt, seconds: state.seconds, ..found })
     };
     // A violation of safety explains the doubts of its run. A known time limit does not.
     let violates_safety = violated(summary).any(|finding| !is_about_time(&finding.check));
@@ -204,7 +230,9 @@ fn add(state: &mut State, mut found: ViolatingRun, violates_safety: bool) -> Cou
     let (word, list) = if is_find {
         ("violated", &mut state.found)
     } else {
-        found.doubt = if found.is_unproven { UNPROVEN } else { NOT_REPEATED }.into();
+        if found.doubt.is_empty() {
+            found.doubt = if found.is_unproven { UNPROVEN } else { NOT_REPEATED }.into();
+        }
         (SUSPECTED, &mut state.suspicions)
     };
     let evidence_for = found.is_evidence_beside(list).then(|| key.clone());

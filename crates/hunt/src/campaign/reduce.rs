@@ -69,7 +69,7 @@ impl Reductions {
                 && run.is_dir()
                 && !run.join(SHRUNK).exists()
         })?;
-        self.left.filter(|_| !interrupted()).map(|_| (name, best.name.clone()))
+        self.left.filter(|_| !interrupted() && !state.is_rebuilt).map(|_| (name, best.name.clone()))
     }
 
     /// Gives later runs of a find the name that its reduction has given to it.
@@ -120,16 +120,20 @@ impl Reductions {
                 return Ok(true);
             }
         };
-        for found in state.found.iter_mut().filter(|found| found.name == directory) {
-            found.rename(&name);
-            found.reduced = Some(reduced.clone());
+        let own = state.found.iter_mut().find(|found| found.name == directory);
+        let own = own.expect("it was chosen among these");
+        // The known bug may only have taken the place of a new one, so this stays a find.
+        if state.known.has_name(&name) {
+            own.reduced = Some(Reduced { known: Some(name), ..Reduced::default() });
+            let _ = std::fs::remove_dir_all(&shrink.out);
+            return Ok(true);
         }
+        let seen_as = Some(own.key()).filter(|seen| *seen != name);
+        own.reduced = Some(Reduced { seen_as, ..reduced });
+        own.rename(&name);
         rename_find(&shrink.run, &name)?;
-        // Other runs may show a new bug, which a known name would hide.
-        if !state.known.has_name(&name) {
-            self.names.insert(old, name);
-            self.rename_runs(state);
-        }
+        self.names.insert(old, name);
+        self.rename_runs(state);
         Ok(true)
     }
 }

@@ -64,12 +64,12 @@ impl Hunt {
         };
         let file = shown(&file.to_string_lossy()).into_owned();
         status.say(&format!("the program has changed ({file}), so earlier runs no longer count"));
-        time.add_extra("retested its earlier finds");
         let mut results = BTreeMap::new();
         // A bug that was fixed may have come back.
         let lists = [&mut state.found, &mut state.suspicions, &mut state.fixed];
         let earlier: Vec<ViolatingRun> = lists.into_iter().flat_map(std::mem::take).collect();
         for (name, all) in finds::by_bug(&earlier) {
+            time.add_extra("retested its earlier finds");
             let (verdict, why) = self.retest(&all, runs, &mut others, status)?;
             status.say(&format!("{}: {}; {why}", verdict.heading(), shown(&name)));
             results.extend(all.iter().map(|it| (it.run(), (verdict, why.clone()))));
@@ -144,7 +144,7 @@ impl Hunt {
     }
 
     /// The whole scenario of a run. Without a rate, it can only show that the bug is still there.
-    fn as_found(&self, found: &ViolatingRun) -> Result<FindFile, Error> {
+    pub(super) fn as_found(&self, found: &ViolatingRun) -> Result<FindFile, Error> {
         let path = self.out.join(format!("{}.yaml", found.name));
         let (scenario, _) = Scenario::load(&path, &Replacements::default())?;
         let find = Find { violates: vec![found.symptom().into()], ..Find::default() };

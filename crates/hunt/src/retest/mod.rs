@@ -6,14 +6,16 @@ pub(crate) mod tally;
 
 use super::find_file::{self, FindFile};
 use super::runs::{Ended, Runs, first_line, write};
+use super::state::find_story::FAULTS_MAX;
 use super::state::whole_line;
-use super::symptom::Symptom;
-use super::{jobs, yaml};
+use super::symptom::{Symptom, last_log_line};
+use super::{fault_words, jobs, yaml};
 use raftq_common::Error;
+use raftq_common::check::CheckName;
 use raftq_common::clock::{Deadline, interrupted, now, since};
 use raftq_common::error::Context as _;
 use raftq_common::ledger::Ledger;
-use raftq_common::text::{counted, shown};
+use raftq_common::text::{counted, first_of, shown};
 use raftq_control::status::{self, Status};
 use raftq_kernel::terminal::output::Output;
 use raftq_report::gist;
@@ -118,7 +120,10 @@ impl Retest {
             }
             all.extend(finds);
         }
-        for file in &all {
+        for file in &mut all {
+            if self.replace.adapter.is_none() && file.unprovable.is_none() {
+                file.unprovable = find_file::other_adapter(&file.scenario.cluster.adapter);
+            }
             let adapter = yaml::load(&file.scenario.json())?.load_adapter();
             let hint = "its paths start at the working directory; --adapter names another adapter";
             let wrong = |e| Error::input_with_hint(format!("{}: {e}", file.path.display()), hint);
@@ -168,9 +173,17 @@ fn write_result(
     let harm = Harm::worst(file.find.violates.iter().map(String::as_str));
     output.verdict(tally.verdict().heading(), &file.name());
     output.row("bug", harm.map_or("", |harm| harm.text));
+    let faults = first_of(&fault_words::of_scenario(&file.scenario), FAULTS_MAX, ", ");
+    output.row("faults", if faults.is_empty() { "none" } else { &faults });
     output.row("result", &tally.reason());
     let said = if status::is_verbose() { excerpt(&tally.evidence) } else { gist(&tally.evidence) };
     output.row("evidence", &said);
+    if file.find.violates == [CheckName::Processes.word()]
+        && let Some(line) = last_log_line(&tally.evidence)
+    {
+        output.row("log", line);
+        output.row("doubt", "any exit counts as this bug, so compare that line with the find's");
+    }
     output.whole_row("find", &file.path.to_string_lossy());
     if let Some(program) = &tally.program {
         output.whole_row("program", program);

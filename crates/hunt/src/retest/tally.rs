@@ -258,7 +258,8 @@ impl Tally {
                 )
             }
             (.., Some(why)) => format!("{reached}, but {why}"),
-            _ if *passed == 0 && *runs > 0 => {
+            _ if *runs == 0 => "no run has ended".into(),
+            _ if *passed == 0 => {
                 format!("the bug had no chance to show in {}: {obstacle}", counted(runs, "run"))
             }
             _ if self.has_enough_trials() => {
@@ -326,11 +327,10 @@ mod tests {
             let find = Find { host, ..measured_here(Some((5, 5))) };
             let mut tally = Tally::new(&find, HOST, vec![], None);
             while tally.runs_left() > 0 {
-                assert!(tally.reason().ends_with(OTHER_HOST));
                 tally.pass(None, &[], &[Round::new()]);
+                assert!(tally.reason().ends_with(OTHER_HOST));
             }
             assert_eq!((tally.verdict(), tally.runs), (Verdict::Fixed, 34));
-            assert!(tally.reason().ends_with(OTHER_HOST));
         }
     }
 

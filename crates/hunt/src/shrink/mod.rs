@@ -11,7 +11,7 @@ use super::runs::write;
 use super::state::find_story::faults_row;
 use super::symptom::Symptom;
 use super::violation_rate::{Trials, trials_for_fix};
-use super::{blame, diagram, episodes, finds, needs, survey, this_host, yaml};
+use super::{blame, diagram, episodes, find_file, finds, needs, survey, this_host, yaml};
 use raftq_common::Error;
 use raftq_common::check::CheckName;
 use raftq_common::clock::{now, since};
@@ -85,6 +85,7 @@ impl Shrink {
     /// Shrinks, and prints the result. Returns the exit code.
     pub fn run(&self, status: &mut Status) -> Result<u8, Error> {
         let (read, began) = (self.read()?, now());
+        find_file::other_adapter(&read.0.cluster.adapter).inspect(|why| status.warn(why));
         let (name, lasts) = (&read.1.name, self.lasts.as_secs());
         status.say(&format!(
             "looking for the smallest scenario that violates `{name}`, for up to {lasts} s; \
@@ -147,7 +148,12 @@ impl Shrink {
         drop(search);
         Ok(Shrunk {
             name,
-            reduced: Reduced { faults: Some(faults), are_needed, is_measured },
+            reduced: Reduced {
+                faults: Some(faults),
+                are_needed,
+                is_measured,
+                ..Reduced::default()
+            },
             symptom,
             summary,
             trials: best.trials,

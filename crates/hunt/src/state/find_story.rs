@@ -3,8 +3,9 @@
 
 use super::{State, whole_line};
 use crate::finds::{self, Reduced, ViolatingRun};
-use crate::required_disk;
 use crate::runs::first_line;
+use crate::symptom::last_log_line;
+use crate::{required_disk, survey};
 use raftq_common::text::{abridged, counted, first_of};
 use raftq_kernel::terminal::color::TextStyle;
 use raftq_kernel::terminal::output::Output;
@@ -20,13 +21,13 @@ use std::path::Path;
 pub(crate) const SHRUNK: &str = "shrunk";
 
 /// The most faults that are named.
-const FAULTS_MAX: usize = 3;
+pub(crate) const FAULTS_MAX: usize = 3;
 
 /// Without `--verbose`: the characters of a main row and of a further one, and the lines of all of
 /// them, if each line has room for so many characters.
 const ROW_MAX: usize = 240;
 const FURTHER_MAX: usize = 180;
-const LINES_MAX: usize = 11;
+const LINES_MAX: usize = 10;
 const LINE: usize = 64;
 
 /// A label, and its text.
@@ -83,9 +84,11 @@ pub(crate) fn faults_row(reduced: Option<&Reduced>, seen: &[String]) -> Row {
     match reduced.and_then(|it| Some((it.faults.as_deref()?, it.are_needed))) {
         Some(([], _)) => ("needs", "no fault: it also occurs in an undisturbed cluster".into()),
         Some((faults, true)) => ("needs", format!("{} (it did not occur with less)", list(faults))),
-        Some((faults, false)) => ("after", format!("{} (not all may be needed)", list(faults))),
-        None if seen.is_empty() => ("after", "no fault had begun".into()),
-        None => ("after", format!("{} (not shown to be needed)", list(seen))),
+        None if seen.is_empty() => ("when", "before the first fault".into()),
+        open => {
+            let faults = open.map_or(seen, |(faults, _)| faults);
+            ("after", format!("{} (not shown to be needed)", list(faults)))
+        }
     }
 }
 
@@ -124,15 +127,24 @@ impl FindStory {
         // Hunts of earlier releases have only the names of moves.
         let seen = if best.faults.is_empty() { &best.moves } else { &best.faults };
         let [first, evidence] = [&best.detail, evidence].map(gist);
-        let ((first, caveat), (evidence, _)) =
-            (without_remarks(&first), without_remarks(&evidence));
+        let ((first, basis), (evidence, _)) = (without_remarks(&first), without_remarks(&evidence));
         let mut main = vec![faults_row(reduced.and_then(|it| it.reduced.as_ref()), seen)];
-        main.push(("evidence", evidence.into()));
+        let zero = if evidence.contains(" at -") { "; the faults begin at 0 s" } else { "" };
+        main.push(("evidence", format!("{evidence}{zero}")));
         main.push(("doubt", best.doubt.clone()));
-        main.extend(caveat.filter(|_| first == evidence).map(|it| ("doubt", it.to_owned())));
-        let mut further = Vec::from_iter(best.panics.iter().map(|it| ("log", it.clone())).take(1));
+        main.extend(basis.filter(|_| first == evidence).map(|basis| {
+            let file = out.join(survey::FILE);
+            let file = if file.exists() { file.display().to_string() } else { "that".into() };
+            let read = format!("the messages were read by {}", basis.name);
+            ("doubt", format!("{read}; compare {file} with your source"))
+        }));
+        let known = reduced.and_then(|found| found.reduced.as_ref()?.known.as_ref());
+        main.extend(known.map(|it| ("doubt", format!("fewer faults show the known `{it}`"))));
+        let log = best.panics.first().map(String::as_str).or_else(|| last_log_line(&best.detail));
+        let mut further = Vec::from_iter(log.map(|line| ("log", line.to_owned())));
         let is_cause = first != evidence && Harm::is_on_wire(best.symptom());
-        further.extend(is_cause.then(|| ("messages", first.to_owned())));
+        let basis = basis.map_or_default(|basis| format!("by {}, ", basis.name));
+        further.extend(is_cause.then(|| ("messages", basis + first)));
         further.extend(best.files.iter().map(|files| ("files", files.clone())));
         further.push(("settings", Vec::from_iter(best.settings.clone()).join(", ")));
         // Until a power failure is known to be needed, its disk is only a detail.

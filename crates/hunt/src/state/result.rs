@@ -18,6 +18,10 @@ const ROW_MAX: usize = 125;
 const ITEMS_MAX: usize = 3;
 const NOTES_MAX: usize = 3;
 
+/// Why a hunt has ended early.
+pub(crate) const REBUILT: &str =
+    "the program has changed during the hunt; the same command goes on with the new build";
+
 /// The largest file with the reason why a run has no verdict.
 const REASON_MAX: u64 = 4 << 20;
 
@@ -60,6 +64,10 @@ impl State {
             story.write(output, number, out, is_verbose);
         }
         output.gap();
+        if self.new_finds() > 0 && !is_verbose {
+            let open = self.without_verdict().map(|open| open + "; the page says why");
+            output.row("runs", &open.unwrap_or_default());
+        }
         let unmatched = whole_line(&self.known.unmatched(&self.found).join(", "));
         if self.new_finds() > 0 && !unmatched.is_empty() {
             output.row("warning", &format!("in --known, but the name of no find: {unmatched}"));
@@ -89,7 +97,11 @@ impl State {
         // Only some runs have that variant.
         let adapter = adapter.trim_end_matches(&format!(":{SMALL_LOG}"));
         let adapter = adapter.rsplit('/').next().unwrap_or_default();
-        format!("{} of {adapter} ({:.0} s)", counted(self.count(), "run"), self.seconds)
+        let runs = counted(self.count() - self.outdated(), "run");
+        if self.outdated() > 0 {
+            return format!("{runs} of {adapter} since its last change");
+        }
+        format!("{runs} of {adapter} ({:.0} s)", self.seconds)
     }
 
     fn write_effort(&self, output: &mut Output, out: &Path) {
@@ -120,16 +132,20 @@ impl State {
         let untested = Vec::from_iter(untested.map(|(name, _)| name.as_str()));
         let untested = [untested, self.untried_words()].concat();
         rows.push(("untested", first_of(&untested, items, ", ")));
-        let open =
-            ["undecided", "failed"].map(|word| Some(format!("{} {word}", self.runs.get(word)?)));
-        let open = Vec::from_iter(open.into_iter().flatten()).join(", ");
-        if !open.is_empty() {
+        if let Some(open) = self.without_verdict() {
             let held = self.runs.get(HELD).unwrap_or(&0);
             rows.push(("runs", format!("{held} held, {open}")));
             rows.extend(self.last_reason(out).map(|reason| ("reason", reason)));
         }
         rows.retain(|(_, text)| !text.is_empty());
         rows.into_iter().map(|(label, text)| (label, whole_line(&text))).collect()
+    }
+
+    /// How many runs were undecided and have failed, if any.
+    fn without_verdict(&self) -> Option<String> {
+        let count = |word| Some(format!("{} {word}", self.runs.get(word)?));
+        let all = Vec::from_iter(["undecided", "failed"].into_iter().filter_map(count));
+        (!all.is_empty()).then(|| all.join(", "))
     }
 
     /// Why a run had no verdict, as the last file that was kept for such a run says.
@@ -169,7 +185,9 @@ impl State {
 
     fn why_undecided(&self) -> String {
         let values = whole_line(&self.coverage.never_started().join(", "));
-        if self.has_suspicions() {
+        if self.is_rebuilt {
+            REBUILT.into()
+        } else if self.has_suspicions() {
             "a suspicion is neither confirmed nor ruled out".into()
         } else if !values.is_empty() {
             format!("no cluster has started with {values}; see the notes, and check the adapter")
@@ -201,6 +219,10 @@ mod tests {
     use crate::finds::{Reduced, ViolatingRun};
     use raftq_harness::adapter::Program;
 
+    fn reduced(faults: Vec<String>, are_needed: bool) -> Reduced {
+        Reduced { faults: Some(faults), are_needed, is_measured: true, ..Reduced::default() }
+    }
+
     /// A run that has as much to say as any can.
     fn found(number: u64, names: [&str; 3]) -> ViolatingRun {
         let long = |word: &str| format!("{word} ").repeat(80);
@@ -215,7 +237,7 @@ mod tests {
             panics: vec![long("panic"); 3],
             files: vec![long("file"); 3],
             settings: [long("setting")].into(),
-            reduced: Some(Reduced { faults: Some(faults), are_needed: true, is_measured: true }),
+            reduced: Some(reduced(faults, true)),
             ..ViolatingRun::default()
         }
     }
@@ -253,6 +275,19 @@ mod tests {
     }
 
     #[test]
+    fn a_find_says_what_its_messages_rest_on_also_if_clients_saw_something_worse() {
+        let remark = "; this rests on the description that raftq has proposed, so compare that \
+                      with the source";
+        let detail = "entry 1 differs ".repeat(12) + remark;
+        for others in [vec![], vec![("durable".into(), "a write is gone".into())]] {
+            let symptoms = [vec![("log_matching".into(), detail.clone())], others].concat();
+            let one = ViolatingRun { detail: detail.clone(), symptoms, ..ViolatingRun::default() };
+            let text = result(&State { found: vec![one], ..state(0) });
+            assert!(text.contains("the description that raftq has proposed"), "{text}");
+        }
+    }
+
+    #[test]
     fn a_hunt_that_holds_fits_into_twenty_lines() {
         let text = result(&state(9));
         assert!(text.starts_with("holds: nothing found") && text.lines().count() <= 20, "{text}");
@@ -266,11 +301,7 @@ mod tests {
             let text = result(&State { found: vec![one], ..state(0) });
             (text.contains("  needs  "), text.contains("strict disk"))
         };
-        let reduced = |are_needed| Reduced {
-            faults: Some(vec!["a kill".into()]),
-            are_needed,
-            is_measured: true,
-        };
+        let reduced = |are_needed| reduced(vec!["a kill".into()], are_needed);
         assert_eq!([None, Some(reduced(false))].map(label), [(false, false); 2]);
         assert!(label(Some(reduced(true))).0);
     }
