@@ -62,7 +62,7 @@ pub(super) fn run(AdapterCommand::Check { adapter, binary, verbose }: &AdapterCo
             ExitCode::SUCCESS
         }
         Ok(false) => {
-            line("next", "correct what FAILS in the adapter, and repeat this command");
+            line("next", "correct what FAILS, in the adapter or in the system, and check again");
             ExitCode::from(BAD_INPUT)
         }
         Err(error) => failed(&error),
@@ -98,8 +98,8 @@ fn check(name: &str, program: Option<&str>) -> Result<bool, Error> {
             let is_ambiguous = cluster.roles().is_ambiguous();
             let has_leader = cluster.roles().source().is_some() && !is_ambiguous;
             let state = if has_leader { "follow a leader" } else { "listen" };
-            let version = program.version.unwrap_or(program.path);
-            line("works", &format!("{nodes} nodes of {version} {state}"));
+            line("program", &program.text());
+            line("works", &format!("{nodes} nodes {state}"));
             line("leader", leader::source(adapter.leader_source()));
             if is_ambiguous && adapter.protocol().is_none() {
                 line(

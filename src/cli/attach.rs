@@ -2,6 +2,7 @@
 
 mod background;
 mod cut;
+mod cut_result;
 mod discovery;
 mod dry_run;
 mod other_hosts;
@@ -75,7 +76,7 @@ pub(super) struct Target {
     /// iptables variant [default: the host's]
     #[arg(long, value_name = "WHICH")]
     iptables: Option<FlavourArg>,
-    /// Also print how raftq works: namespaces, its guardian, isolation of nodes
+    /// Also print how raftq works, and after a cut the tables of links and invariants
     #[arg(long, short)]
     verbose: bool,
     /// Do not use real-time scheduling
@@ -289,7 +290,7 @@ pub(super) fn run(args: &AttachArgs) -> ExitCode {
                 None => member_states::of_containers(&nodes),
             };
             status::put(&states.unwrap_or_default());
-            came.finish(printed, args.json)
+            came.finish(printed, args.json, args.cut.is_some().then_some(args))
         }
         Err(code) => code,
     }
@@ -429,8 +430,8 @@ fn perform(
 
 impl AttachOutcome {
     /// Prints the result, closes the directory, and returns the exit code. The first `printed`
-    /// warnings are not printed again.
-    fn finish(self, printed: usize, json: bool) -> ExitCode {
+    /// warnings are not printed again. With the arguments of a `cut`, the result is short.
+    fn finish(self, printed: usize, json: bool, cut: Option<&AttachArgs>) -> ExitCode {
         let outcome = match self.result {
             Ok(outcome) => outcome,
             Err(error) => {
@@ -452,6 +453,8 @@ impl AttachOutcome {
         }
         let mut text = if json {
             serde_json::to_string_pretty(&outcome).unwrap_or_default() + "\n"
+        } else if let Some(args) = cut.filter(|_| !status::is_verbose()) {
+            cut_result::text(&outcome, args)
         } else {
             summary::summary(&outcome, status::width())
         };

@@ -101,7 +101,7 @@ impl OwnArgs {
             let code = match thread.join() {
                 Ok(Ok(came)) => {
                     let unmatched = came.result.as_ref().is_ok_and(Outcome::lacks_only_matches);
-                    let code = came.finish(0, false);
+                    let code = came.finish(0, false, None);
                     if unmatched { ExitCode::SUCCESS } else { code }
                 }
                 Ok(Err(code)) => code,

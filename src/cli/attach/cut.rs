@@ -92,7 +92,7 @@ pub(in crate::cli) fn cut(
         (lasts, Cut::Exact, String::new())
     } else {
         let probed = if probe.is_given() { " and the application answers" } else { "" };
-        (LASTS, Cut::AtLeast(LASTS), format!(" (or until a new leader is elected{probed})"))
+        (LASTS, Cut::AtLeast(LASTS), format!(" (longer, until a new leader is elected{probed})"))
     };
     let place = target.seen.as_ref().map_or(String::new(), |seen| format!(", among {seen}"));
     let seconds = lasts.as_secs_f64();

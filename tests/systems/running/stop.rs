@@ -200,5 +200,9 @@ fn a_guess_does_not_override_the_users_settings() {
     let (code, said) = end(user.start("cut --for 300ms"));
     assert!(code == Some(4) && said.contains("but ETCDCTL_ENDPOINTS has"), "{said}");
     let (code, said) = end(user.start(&format!("cut --for 300ms {ATTACH}")));
+    let result = Vec::from_iter(said.lines().filter(|line| !line.starts_with("raftq: ")));
+    let (first, last) = (result[0], result[result.len() - 1]);
+    assert!(first.contains(": the cut has ended") && last.contains(" new rules"), "{said}");
+    assert!(result.len() <= 20, "{said}");
     assert!(code == Some(0) && said.contains("\"cut\" active"), "{said}");
 }
