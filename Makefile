@@ -14,12 +14,17 @@ DOWNLOADED := consul nomad ovsdb rabbitmq seaweedfs vault
 BUILT := etcd:v3.7 kafka sofajraft
 NEWEST := etcd:v3.7 hashicorp:v1.7 nats:v2.15.3
 ALL_BUILT := $(sort $(BUILT) $(NEWEST) etcd:v3.6 kafka:v4.0 ratis sofajraft:v1.4.0)
+# The tests that CI has no time for: they repeat a mechanism with another large system. It needs
+# only Consul of those above.
+OUTSIDE_CI := test(/^(labs::systems|adapters::sofajraft)::/) \
+	| test(/^labs::kubernetes::(a_laptop|pods_are_judged)/) \
+	| test(/^shipped::(current_etcd|kafka|nomad|ovsdb|rabbitmq|seaweedfs|vault)_/)
 SCENARIOS := sanity clients restart partition slow flaky wan pause membership snapshot storm \
 	power disk clock pressure bridge watch workloads ids queue
 
 # The targets that need each group of tools/setup.sh.
 GROUPS := cargo host etcd test user long dev labs bare bench dist fuzz mutants etcd-mutants stock stores go java
-need.cargo := build build-raftq build-bench install clean-host test-docs test-simulation lint-rust \
+need.cargo := build build-raftq build-bench install clean-host test-docs test-simulation test-proposals lint-rust \
 	lint-text test-histories bench-check bench-decode bench-table
 need.host := setup-host demo bench-long
 need.etcd := demo-etcd
@@ -30,7 +35,7 @@ need.user := setup finds finds-newest $(FINDS:%=find-%) $(SCENARIOS:%=test-%) te
 	bench-several bench-busy
 need.long := test-disks test-timing test-mistakes test-endings test-deaths test-steady test-evidence
 need.dev := setup-dev check lint lint-scripts lint-web test-fleet page pictures
-need.labs := setup-labs setup-systems test-labs test-systems
+need.labs := setup-labs setup-systems test-labs test-systems test-systems-ci test-systems-rest
 need.bare := test-bare
 need.bench := setup bench
 need.dist := setup-dist dist $(if $(RAFTQ),,test-stock)
@@ -49,8 +54,9 @@ goals = $(filter $1,$(MAKECMDGOALS))
 NEEDED := $(foreach group,$(GROUPS),$(if $(call goals,$(need.$(group))),$(group))) \
 	$(if $(call goals,$(ALL_FINDS)),$(FINDS:%=find-%),$(call goals,find-%)) \
 	$(if $(call goals,test-busy),$(ALL_BUILT:%=get-%)) \
-	$(if $(call goals,test-systems test-healthy),$(BUILT:%=get-%)) $(if $(call goals,finds-newest),sid $(NEWEST:%=get-%)) \
-	$(if $(call goals,test-systems test-steady test-healthy test-all bench-systems),$(DOWNLOADED:%=get-%))
+	$(if $(call goals,test-systems-ci),get-consul) \
+	$(if $(call goals,test-systems test-systems-rest test-healthy),$(BUILT:%=get-%)) $(if $(call goals,finds-newest),sid $(NEWEST:%=get-%)) \
+	$(if $(call goals,test-systems test-systems-rest test-steady test-healthy test-all bench-systems),$(DOWNLOADED:%=get-%))
 WITH_SETUP := $(sort $(foreach group,$(GROUPS),$(need.$(group))))
 
 .PHONY: help help-all needed uninstall systems-downloaded systems-built $(WITH_SETUP)
@@ -88,6 +94,8 @@ help-all: help
 	@echo 'make finds            every find-NAME, with its rate; writes docs/finds.md'
 	@echo '                      $(FINDS)'
 	@echo 'make finds-newest     which finds the latest tested releases still have (BUGS=names RUNS=n)'
+	@echo 'make test-systems-ci  the part of test-systems that CI runs'
+	@echo 'make test-systems-rest  the other part: large servers, alone and in Docker and Kubernetes'
 	@echo 'make test-timing      the tests that need an idle machine'
 	@echo 'make test-deaths      each death of raftq twenty times under load, with the measured gaps'
 	@echo 'make test-mistakes    each wrong name, path, field and port in turn (MISTAKES=n: a sample)'
@@ -95,6 +103,7 @@ help-all: help
 	@echo 'make test-steady      cut, run and hunt on five running systems, healthy and degraded'
 	@echo 'make test-simulation  random rules and inputs in virtual time, for 30 minutes (SECONDS=n SEED=n)'
 	@echo 'make test-evidence    generated runs that lose evidence, for 30 minutes (SECONDS=n SEED=n)'
+	@echo 'make test-proposals   proposed protocols for 500 generated captures of correct Rafts (CAPTURES=n SEED=n)'
 	@echo 'make test-histories   histories of other projects with known verdicts (RAFTQ_HISTORIES=directory)'
 	@echo 'make test-labs        only Docker and Kubernetes; nodes get 20 new addresses in a cut (TRIES=n)'
 	@echo 'make test-fleet       clusters on several sandboxed hosts; the same verdicts as on one (SEEDS=n)'
@@ -184,7 +193,6 @@ $(FINDS:%=find-%): find-%: build-raftq
 finds: build-raftq
 	@finds/get.sh $(FINDS)
 	@tools/run.sh root tools/experiments/find.py $(TARGET)/release/raftq $(TARGET)/finds all
-	@tools/run.sh user tools/experiments/newest.py $(TARGET)/release/raftq $(TARGET)/newest --runs 0
 
 finds-newest: build-raftq
 	@tools/run.sh user $(TARGET)/release/raftq get $(NEWEST)
@@ -205,10 +213,16 @@ test-docs:
 test-timing:
 	@tools/test.sh timing
 
-test-systems:
+test-systems test-systems-rest:
 	@RAFTQ_BUILD=full tools/test.sh built
 	@$(MAKE) --no-print-directory --jobs=2 systems-downloaded systems-built
-	@tools/test.sh systems
+	@tools/test.sh systems $(if $(filter %-rest,$@),-E '$(OUTSIDE_CI)')
+	@tools/web.sh test
+
+test-systems-ci:
+	@RAFTQ_BUILD=full tools/test.sh built
+	@tools/run.sh user $(TARGET)/systems/raftq get consul
+	@tools/test.sh systems -E 'not ($(OUTSIDE_CI))'
 	@tools/web.sh test
 
 # Parts of test-systems. One waits for the network, while the other one compiles.
@@ -235,6 +249,10 @@ test-steady:
 test-simulation:
 	@tools/run.sh user env RAFTQ_SIMULATION_SECONDS=$(or $(SECONDS),1800) RAFTQ_SIMULATION_SEED=$(or $(SEED),0) \
 		cargo test --workspace --profile systems --test simulation -- --nocapture random_scripts
+
+test-proposals:
+	@tools/run.sh user env RAFTQ_CAPTURES=$(or $(CAPTURES),500) RAFTQ_FIRST_SEED=$(or $(SEED),0) \
+		cargo test --workspace --profile systems --test proposals -- --nocapture no_proposal_accuses
 
 test-evidence:
 	@RAFTQ_EVIDENCE_SECONDS=$(or $(SECONDS),1800) RAFTQ_EVIDENCE_SEED=$(or $(SEED),0) tools/test.sh evidence
