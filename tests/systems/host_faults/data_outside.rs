@@ -21,10 +21,18 @@ fn run_one(directory: &Scratch, adapter: &str, rule: &str) -> Ran {
 }
 
 fn run_with(directory: &Scratch, adapter: &str, rules: &str) -> Ran {
+    run_checked(directory, adapter, &format!("{rules}\nchecks: [recovers]"))
+}
+
+/// Without `durable` or an own disk, a loss shows only if a key is read before its next write.
+fn run_for_loss(directory: &Scratch, adapter: &str, rules: &str) -> Ran {
+    run_checked(directory, adapter, &format!("{rules}\nchecks: [recovers, durable]"))
+}
+
+fn run_checked(directory: &Scratch, adapter: &str, rules: &str) -> Ran {
     let path = directory.path().join("adapter.yaml");
     fs::write(&path, adapter).expect("it is written");
-    let rules = format!("{rules}\nchecks: [recovers]");
-    run_text(&scenario(&format!("adapter: {}, nodes: 1", path.display()), &rules), &[])
+    run_text(&scenario(&format!("adapter: {}, nodes: 1", path.display()), rules), &[])
 }
 
 #[test]
@@ -42,8 +50,8 @@ fn a_loss_of_data_that_was_never_on_the_disk_is_explained() {
     let adapter = ETCD.replace("{{ node.data }}", "/tmp/own");
     let adapter = adapter.replace("  join_args:", "  private_tmp: true\n  join_args:");
     must_end(&cut_power(&directory, &adapter), 2, "n1 lost `/tmp/own/etcd/member/");
-    let crash = "{ node: n1, do: crash, for: 100ms }";
-    must_end(&run_one(&directory, &adapter, crash), 2, "n1 lost `/tmp/own/etcd/member/");
+    let crash = "rules: [{ node: n1, do: crash, for: 100ms }]";
+    must_end(&run_for_loss(&directory, &adapter, crash), 2, "n1 lost `/tmp/own/etcd/member/");
 }
 
 #[test]
@@ -63,7 +71,7 @@ fn a_file_in_a_private_tmp_may_explain_a_violation_unless_the_adapter_says_no() 
         let keys = format!("private_tmp: true\n  before: {before}\n  not_data: [{not_data}]");
         let adapter = ETCD.replace("join_args:", &format!("{keys}\n  join_args:"));
         let crash = "{ node: n1, do: crash, for: 100ms }, { until: done }, heal";
-        let ran = run_with(&directory, &adapter, &format!("steps: [{crash}, {crash}]"));
+        let ran = run_for_loss(&directory, &adapter, &format!("steps: [{crash}, {crash}]"));
         assert_eq!(ran.code, Some(code), "{make}: {}", ran.said());
         assert_eq!(ran.said().contains("n1 lost `/tmp/marker` at a restart"), code == 2);
     }
@@ -82,7 +90,7 @@ fn a_loss_of_data_in_an_image_is_explained() {
     let rest = rest.split_once("\nvariants:").expect("it has variants").0;
     let adapter = format!("{head}  image: localhost/etcd\n  program: /bin/etcd\n{rest}");
     let adapter = adapter.replace("version_args:", "#").replace("min_version:", "#");
-    let rules = "rules: [{ node: n1, do: crash, for: 100ms }]\nchecks: [recovers]";
+    let rules = "rules: [{ node: n1, do: crash, for: 100ms }]\nchecks: [recovers, durable]";
     let write = |name, text| fs::write(directory.path().join(name), text).expect("it is written");
     write("s.yaml", scenario("adapter: ./a.yaml, nodes: 1", rules));
     for (data, code) in [("{{ node.data }}", 0), ("/var/lib", 2)] {
