@@ -1,7 +1,7 @@
 //! How well fields behave as positions in a log: the previous entry, the index and the term of an
 //! entry, the commit index, and the last entry of a candidate.
 
-use super::best_fit::Score;
+use super::field_scores::Score;
 use super::samples::{Leaf, Sample};
 use super::terms::Requests;
 use std::collections::{BTreeMap, BTreeSet};

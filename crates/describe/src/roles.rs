@@ -1,13 +1,13 @@
 //! Finds which field of each kind of message is its term, its commit index and so on: by its name,
 //! or else by how its values behave on the whole capture.
 
-use super::best_fit::{Choice, Score};
 use super::content;
+use super::field_scores::{Choice, Score};
+use super::free_fields::{FreeFields, each, is_own};
 use super::names::{has, last_step, plain};
 use super::positions::Appends;
 use super::samples::{ITEM, Leaf, Sample};
 use super::terms::{self, Requests};
-use super::unassigned::{FreeFields, each, is_own};
 use raftq_core::wire::Kind;
 use std::collections::{BTreeMap, BTreeSet};
 

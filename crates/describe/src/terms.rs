@@ -1,7 +1,7 @@
 //! How well fields behave as terms and votes. A node stands with a term before it leads with it,
 //! terms only rise, and a response repeats the term of its request.
 
-use super::best_fit::{Choice, Score};
+use super::field_scores::{Choice, Score};
 use super::samples::Sample;
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -116,7 +116,7 @@ pub(crate) fn other_adapter(adapter: &str) -> Option<String> {
     (!used.starts_with(&here) && used != own).then(|| {
         let (path, name) = (path.display(), name.display());
         let text = format!(
-            "the adapter is {path}, and not ./{name}; choose one of them with `raftq retest \
+            "the adapter is {path}, and not ./{name}; to test the latter, use `raftq retest \
              --adapter ./{name}{variants}`"
         );
         shown(&text).into_owned()

@@ -24,26 +24,15 @@ const RESTS_ON_PROPOSAL: &str =
     "; this rests on the description that raftq has proposed, so compare that with the source";
 const RESTS_ON_DESCRIPTION: &str = "; if a field means something else, correct the description";
 
-/// The description by which the messages of a violation were read.
-#[derive(Clone, Copy, Debug)]
-pub struct Basis {
-    /// What it is, as a noun.
-    pub name: &'static str,
-    remark: &'static str,
-}
-
-impl Basis {
-    const ALL: [Self; 2] = [
-        Self { name: "the description that raftq has proposed", remark: RESTS_ON_PROPOSAL },
-        Self { name: "your description", remark: RESTS_ON_DESCRIPTION },
-    ];
-}
-
 /// The detail of the check `invariants` without its remarks, and the description that it rests on.
 #[must_use]
-pub fn without_remarks(detail: &str) -> (&str, Option<Basis>) {
-    let basis = Basis::ALL.into_iter().find(|basis| detail.ends_with(basis.remark));
-    let said = &detail[..detail.len() - basis.map_or(0, |basis| basis.remark.len())];
+pub fn without_remarks(detail: &str) -> (&str, Option<&'static str>) {
+    let all = [
+        (RESTS_ON_PROPOSAL, "the description that raftq has proposed"),
+        (RESTS_ON_DESCRIPTION, "your description"),
+    ];
+    let strip = |(remark, basis)| Some((detail.strip_suffix::<&str>(remark)?, Some(basis)));
+    let (said, basis) = all.into_iter().find_map(strip).unwrap_or((detail, None));
     let without_count = said.strip_suffix(MORE_ALARMS).and_then(|it| it.rsplit_once("; and "));
     (without_count.map_or(said, |(said, _)| said), basis)
 }

@@ -1,7 +1,7 @@
 //! Finds which binary a cluster runs: the same adapter can find a different release on another
 //! host.
 
-use super::builds::Stamp;
+use super::program_code::Stamp;
 use super::response::RawResponse;
 use super::transport::command;
 use super::{Adapter, Joining, NodePlace, cluster_fields, shipped};
@@ -32,7 +32,7 @@ pub struct Program {
     /// The script or the other binary that it runs, if it is an interpreter or a wrapper.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub runs: Option<String>,
-    /// These two as they were when the nodes had started.
+    /// The length and the time of `path` and `runs`, as they were when the nodes had started.
     #[serde(skip)]
     pub stamps: Vec<(PathBuf, Stamp)>,
 }

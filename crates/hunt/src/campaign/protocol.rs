@@ -88,8 +88,8 @@ impl Hunt {
                 if Harm::is_on_wire(all[0].symptom()) && is_misread() {
                     let name = shown(&name);
                     status.say(&format!(
-                        "`{name}` is dropped: it rested on the old description; its faults come \
-                         again"
+                        "`{name}` is dropped: it rested on the old description; its scenario will \
+                         run again"
                     ));
                     let file = all.iter().find_map(|found| self.as_found(found).ok());
                     let plan =

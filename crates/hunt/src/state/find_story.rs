@@ -135,15 +135,14 @@ impl FindStory {
         main.extend(basis.filter(|_| first == evidence).map(|basis| {
             let file = out.join(survey::FILE);
             let file = if file.exists() { file.display().to_string() } else { "that".into() };
-            let read = format!("the messages were read by {}", basis.name);
-            ("doubt", format!("{read}; compare {file} with your source"))
+            ("doubt", format!("the messages were read by {basis}; compare {file} with your source"))
         }));
         let known = reduced.and_then(|found| found.reduced.as_ref()?.known.as_ref());
         main.extend(known.map(|it| ("doubt", format!("fewer faults show the known `{it}`"))));
         let log = best.panics.first().map(String::as_str).or_else(|| last_log_line(&best.detail));
         let mut further = Vec::from_iter(log.map(|line| ("log", line.to_owned())));
         let is_cause = first != evidence && Harm::is_on_wire(best.symptom());
-        let basis = basis.map_or_default(|basis| format!("by {}, ", basis.name));
+        let basis = basis.map_or_default(|basis| format!("by {basis}, "));
         further.extend(is_cause.then(|| ("messages", basis + first)));
         further.extend(best.files.iter().map(|files| ("files", files.clone())));
         further.push(("settings", Vec::from_iter(best.settings.clone()).join(", ")));

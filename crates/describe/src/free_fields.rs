@@ -1,6 +1,6 @@
 //! The fields of one kind of message, and those that have no role yet.
 
-use super::best_fit::{Choice, Score};
+use super::field_scores::{Choice, Score};
 use super::names::{has, last_step};
 use super::samples::{ITEM, Leaf, Sample};
 use std::collections::BTreeSet;
